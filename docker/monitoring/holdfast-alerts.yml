@@ -9,13 +9,13 @@ groups:
   - name: holdfast-alarms
     rules:
       # The range bridges the scrapes between which an alarm moves to a new leader. A node without a leader cannot tell
-      # an outage from its own isolation. While another node leads, that leader's warning about it is enough.
+      # an outage from its own isolation. While others lead most of the time, their warning about it is enough.
       - alert: HoldfastAlarm
         expr: >-
           max by (job, code, level) (max_over_time(holdfast_alarm{job=~"holdfast.*"}[30s])) > 0
           unless (
           max by (job, code, level) (holdfast_alarm{code="no-leader"})
-          and on (job) holdfast_role{role="leader"} == 1
+          and on (job) avg_over_time(max by (job) (holdfast_role{role="leader"})[1m:10s]) > 0.5
           )
         for: 1m
         labels: {severity: '{{ if eq $labels.level "red" }}critical{{ else }}warning{{ end }}'}

@@ -129,8 +129,10 @@ extension QueueManager {
 
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
-    /// Records that the client has published a message just before it rejects this one.
-    package func onRepublished(_ receipt: Receipt) { registry.loaded[receipt.queue]?.alarm.onRepublished() }
+    /// Records that the client has published a copy of the message that it is about to reject.
+    package func onRepublished(_ receipt: Receipt) {
+        registry.loaded[receipt.queue]?.alarm.copiedOffset = receipt.offset
+    }
 
     /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together. `payer` is
     /// charged for the dead letters.

@@ -22,6 +22,7 @@ package final class GatewayHub {
     package private(set) var awaitsImport: Bool
     package let metrics = GatewayMetrics()
     package private(set) var recentRisks = RecentRisks()
+    var audiences = AudienceCache()
     package private(set) var gateways: [any Gateway] = []
     /// The other shards; nil in a cluster with one shard.
     package private(set) var shards: Shards?
@@ -218,7 +219,7 @@ package final class GatewayHub {
     package func close(_ link: ClientLink) {
         link.end()
         links.removeValue(forKey: ObjectIdentifier(link))
-        for client in link.riskyClients { recentRisks.add(client, broker, now: now) }
+        for client in link.riskyClients { recentRisks.add(client, isHarmless: isHarmless(client.risk), now: now) }
         forwarder.drop(requestsOf: link)
         waiting.remove(link)
         awaitingLogin.remove(link.number)

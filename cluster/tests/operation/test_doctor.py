@@ -250,6 +250,8 @@ def test_the_events_name_only_what_the_user_may_see(new_cluster):
         return set(re.findall("shown|hidden|secret", str(events)))
 
     Api(node, admin_token(cluster)).until(lambda events: len(names(events)) == 3, "/events")
+    for path in ("/events", "/overview", "/doctor"):
+        assert names(Api(node, login="eve:secret")(path)) <= {"shown"}, path
     assert names(Api(node, login="eve:secret")("/events")) == {"shown"}
 
 

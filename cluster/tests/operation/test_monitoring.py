@@ -197,7 +197,7 @@ def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, s
     assert_firing(firing, values, 5, prometheus, scratch)
 
 
-@pytest.mark.parametrize("leads, firing", [(1, []), (0, ["Alarm"])])
+@pytest.mark.parametrize("leads, firing", [(1, []), (0, ["Alarm"]), ("1 0 0 0 " * 5 + "0", ["Alarm"])])
 @pytest.mark.slow
 def test_a_node_without_a_leader_pages_only_if_no_other_leads(leads, firing, prometheus, scratch):
     values = {

@@ -60,11 +60,10 @@ extension BrokerState {
         directory.add(new, toQueueAt: slot)
         losses.queues.add(new)
         guard new.refused > 0 || failed > 0 || !new.dropped.isEmpty, let queue = directory.topics[slot].queue,
-            !isMuted(queue)
+            !isMuted(queue), !queue.isTemporary
         else { return }
         losses.recent.add(lost: new.refused, .refused, of: .queue(number), now: clock)
         losses.recent.add(lost: failed, .failed, of: .queue(number), now: clock)
-        if queue.isTemporary { return }
         let undeliverable = new.dropped.count(for: [.noRoute, .targetFull, .cycle])
         losses.recent.add(lost: undeliverable, .undeliverable, of: .queue(number), now: clock)
         let dropped = new.dropped.count(for: [.rejected, .expired, .maximumLength]) - new.intended
@@ -96,10 +95,15 @@ extension BrokerState {
         else { return }
         let count = messageCount(ofQueue: number) + (directory.pendingLists.list(of: number).map(messageCount) ?? 0)
         losses.queues.drop(count, .deleted)
+        // The queue takes its counters along, so its recent losses are reported with the deletion.
+        let wasPurged = losses.recent.entries(of: .queue(number)).first { $0.kind == .purged }?.lastAt
+        let isRecent =
+            max(queue.droppedAt ?? .min, wasPurged ?? .min) > clock &- RecentLosses.lifetime.wholeMilliseconds
+        let lost = count.saturatingAdding(isRecent ? queue.losses.droppedCount - queue.losses.intended : 0)
         losses.recent.remove(.queue(number))
-        if count == 0 || queue.isTemporary || queue.marks.contains(.isStream) || isMuted(queue) { return }
+        if lost <= 0 || queue.isTemporary || queue.marks.contains(.isStream) || isMuted(queue) { return }
         let kind: RecentLosses.Kind = queue.marks.contains(.hasExpired) ? .queueExpired : .deleted
-        losses.recent.add(lost: count, kind, of: .deletedQueue(queue.declaration.name), now: clock)
+        losses.recent.add(lost: lost, kind, of: .deletedQueue(queue.declaration.name), now: clock)
     }
 
     /// Deletes the first records of a partition, and counts what its queue or its groups lose.
@@ -257,5 +261,12 @@ extension BrokerState {
         else { return }
         let subject = RecentLosses.Subject.transaction(transaction.name, topic: written.topic)
         losses.recent.add(lost: 1, initiator == .timeout ? .timedOut : .aborted, of: subject, now: clock)
+    }
+}
+
+extension Broker {
+    /// Whether any group has offsets or a subscription in the topic.
+    package func hasReaders(ofTopic number: UInt32) -> Bool {
+        state.groupsByTopic.groupCount(ofTopic: number) > 0 || !state.subscriptions.ids(ofTopic: number).isEmpty
     }
 }

@@ -72,6 +72,8 @@ package struct RecentLosses: Equatable, Sendable {
         }
     }
 
+    /// Time for which a loss counts as recent.
+    package static let lifetime = Duration.minutes(10)
     /// Maximum number of entries of each kind.
     package static let maximumCount = 32
 

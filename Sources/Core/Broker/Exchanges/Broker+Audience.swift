@@ -9,13 +9,34 @@ package enum Audience: Sendable {
     case lasting
 }
 
+/// Remembers the audiences of exchanges until the bindings change, because publishers can ask for each message.
+package struct AudienceCache {
+    private static let maximumCount = 4_096
+
+    private var audiences: [QueueName: Audience] = [:]
+    /// Value of `RoutingTable.changedAt` for which `audiences` holds.
+    private var changedAt: UInt64 = 0
+
+    package init() {}
+
+    /// Also returns the number of bindings that were visited.
+    package mutating func audience(of exchange: QueueName, in broker: Broker) -> (audience: Audience, steps: Int) {
+        if changedAt != broker.routing.changedAt || audiences.count >= Self.maximumCount { audiences = [:] }
+        changedAt = broker.routing.changedAt
+        if let known = audiences[exchange] { return (known, 0) }
+        let found = broker.audience(of: exchange)
+        audiences[exchange] = found.audience
+        return found
+    }
+}
+
 extension Broker {
     /// Maximum number of bindings that `audience` visits.
     private static let maximumAudienceBindings = 1_000
 
     /// Follows the bindings and the argument `alternate-exchange` of an exchange. Also returns the number of bindings
     /// that were visited. The default exchange counts as lasting.
-    package func audience(of exchange: QueueName) -> (audience: Audience, steps: Int) {
+    fileprivate func audience(of exchange: QueueName) -> (audience: Audience, steps: Int) {
         var audience = Audience.none
         var steps = 0
         var visited: Set<ByteString> = []

@@ -198,6 +198,7 @@ package struct Publication: Sendable {
     /// Exchange to which the message was published.
     package var exchange: ByteString { message.exchange }
     package var routingKey: ByteString { message.routingKey }
+    package var body: ByteSlice { message.body }
 
     package var isUnroutable: Bool { queues.isEmpty && delayed == nil }
     /// Memory of the message's routes, in bytes.

@@ -32,9 +32,10 @@ package protocol ProtocolProperties {
     var recordKey: ByteSlice? { get }
     var headers: FieldTable? { get }
     var routing: RoutingProperties { get }
-    /// Whether the publisher has asked for the message to be kept on disk.
-    var isPersistent: Bool { get }
-    var expectsReply: Bool { get }
+    /// Whether the publisher has asked for the message to be kept on disk; nil if it has not said.
+    var isPersistent: Bool? { get }
+    /// Name of the queue for a reply; nil if the message is no request.
+    var replyTo: ByteString? { get }
     /// Additional routing keys, such as those of AMQP's header `CC`; nil if the publisher gave none.
     var extraRoutingKeys: [ByteString]? { get }
 

@@ -83,7 +83,7 @@ final class DeadLetterMover {
             return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason, payer: payer)
         }
         log.countDrop(drop, in: queue)
-        if drop == .rejected, queue.alarm.takeIntendedRejection() { log.count(in: queue) { $0.intended += 1 } }
+        if drop == .rejected, queue.alarm.copiedOffset == message.offset { log.count(in: queue) { $0.intended += 1 } }
         log.settle(message.offset, in: queue)
     }
 

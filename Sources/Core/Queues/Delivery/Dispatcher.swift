@@ -371,10 +371,7 @@ final class Dispatcher {
         queue.messages.take(summary)
         queue.assigned.offsets.remove(stored.offset)
         deadLetters.add(summary, of: queue, reason)
-        // A request with an expiration of its own has outlived its caller's timeout, so the caller knows the outcome.
-        if reason == .expired, stored.lifetime != nil, queue.settings.deadLetterExchange == nil,
-            context.properties(of: stored.message)?.expectsReply == true
-        {
+        if reason == .expired, monitor.hasOutlivedItsCaller(stored, in: queue) {
             log.count(in: queue) { $0.intended += 1 }
         }
         deadLetters.moveBacklogs(of: queue)

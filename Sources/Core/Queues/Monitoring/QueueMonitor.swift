@@ -13,17 +13,8 @@ struct AlarmState {
     var hold = HoldState()
     /// Whether the `QueueSampler` has the queue.
     var isSampled = false
-    /// Number of further rejections that count as intended.
-    private var intendedRejections = 0
-
-    /// Records a rejection that directly follows a publish of its connection. Symfony Messenger retries in this way.
-    /// It also rejects the last attempt, after storing it where the broker may not see it, so one more is intended.
-    mutating func onRepublished() { intendedRejections = min(intendedRejections + 2, 100) }
-
-    mutating func takeIntendedRejection() -> Bool {
-        defer { intendedRejections = max(intendedRejections - 1, 0) }
-        return intendedRejections > 0
-    }
+    /// Offset of a message that a consumer has rejected after publishing a copy, until it is dropped.
+    var copiedOffset: Int64?
 
     mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
 
@@ -71,6 +62,18 @@ final class QueueMonitor {
         }
         onDropped(.unroutable, at: exchange)
         unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, context)
+    }
+
+    /// Whether an expired message that is dropped is a request whose caller has noticed the timeout. The caller has set
+    /// the expiration itself, and its reply queue ends with its connection.
+    func hasOutlivedItsCaller(_ stored: StoredMessage, in queue: LeaderQueue) -> Bool {
+        guard queue.settings.deadLetterExchange == nil, let own = stored.lifetime,
+            own <= queue.settings.messageLifetime ?? .max,
+            let name = context.properties(of: stored.message)?.replyTo.map(queue.name.sibling)
+        else { return false }
+        // The names of direct replies are reserved, too.
+        return name.name.hasPrefix(ExchangeDeclaration.reservedPrefix) || unroutable.isFormerReplyQueue(name)
+            || context.broker.number(ofQueue: name).flatMap(context.broker.queue(ofTopic:))?.session != nil
     }
 
     func onDeleting(_ queue: LeaderQueue) { unroutable.onDeleting(queue, context) }

@@ -40,12 +40,13 @@ struct UnroutableTracker {
     private static let maximumDeparted = 65_536
     private static let departedLifetime = Duration.minutes(60)
     private static let maximumBindings = 16
+    /// Maximum number of words in the fixed part of a pattern that counts.
+    private static let maximumWords = 4
 
     private var drops: [QueueName: UnroutableDrops] = [:]
     /// Digests of the exchanges and routing keys that led to temporary queues which are deleted now.
     private var departed: (current: Set<UInt64>, previous: Set<UInt64>, since: Instant) = ([], [], .zero)
-    /// Result of the last `Broker.audience`, and the value of `RoutingTable.changedAt` for which it holds.
-    private var cached: (exchange: QueueName, changedAt: UInt64, audience: Audience)?
+    private var audiences = AudienceCache()
 
     /// Whether further exchanges would go unnoticed.
     var isFull: Bool { drops.count >= Self.maximumExchanges }
@@ -55,7 +56,7 @@ struct UnroutableTracker {
         guard let isTemporary = context.broker.queue(ofTopic: UInt32(queue.id))?.isTemporary else { return }
         let bindings = context.broker.routing.bindings.scan(to: .queue(queue.id), near: queue.name)
         var digests = bindings.prefix(Self.maximumBindings).compactMap { row in
-            row.map { $0.exchange.digest(withKey: $0.binding.key) }
+            row.map { $0.exchange.digest(withKey: Self.fixedPart(of: $0.binding.key)) }
         }
         if !queue.name.name.hasPrefix(QueueName.generatedPrefix) {
             digests.append(queue.name.sibling("").digest(withKey: queue.name.name))
@@ -69,27 +70,38 @@ struct UnroutableTracker {
         departed.current.formUnion(digests)
     }
 
-    /// Whether a message that has reached no queue is a loss.
-    mutating func isLoss(_ message: QueueMessage, at exchange: QueueName, _ context: QueueContext) -> Bool {
-        let digest = exchange.digest(withKey: message.routingKey)
-        if departed.current.contains(digest) || departed.previous.contains(digest) { return false }
-        if exchange.name.isEmpty { return !message.routingKey.hasPrefix(QueueName.generatedPrefix) }
-        guard let type = context.broker.routing[exchange]?.routingType else { return true }
-        let audience = audience(of: exchange, context)
-        if audience == .lasting { return true }
-        if type == .fanout { return false }
-        // Topic and headers exchanges broadcast, too. The others address one queue, which may lack its binding.
-        if audience == .none, type != .topic, type != .headers { return true }
-        return context.properties(of: message)?.isPersistent ?? true
+    /// The part of a topic pattern before its first wildcard, such as "ui.user7."; the whole key if it has none.
+    private static func fixedPart(of key: ByteString) -> ByteString {
+        ByteString(Array(key.prefix { $0 != UInt8(ascii: "*") && $0 != UInt8(ascii: "#") }))
     }
 
-    private mutating func audience(of exchange: QueueName, _ context: QueueContext) -> Audience {
-        let changedAt = context.broker.routing.changedAt
-        if let cached, cached.changedAt == changedAt, cached.exchange == exchange { return cached.audience }
-        let (audience, steps) = context.broker.audience(of: exchange)
+    private func hasDeparted(_ exchange: QueueName, key: ByteString) -> Bool {
+        let digest = exchange.digest(withKey: key)
+        return departed.current.contains(digest) || departed.previous.contains(digest)
+    }
+
+    /// Whether `queue` is the name of a temporary queue that is deleted, or a name that the broker has generated.
+    func isFormerReplyQueue(_ queue: QueueName) -> Bool {
+        queue.name.hasPrefix(QueueName.generatedPrefix) || hasDeparted(queue.sibling(""), key: queue.name)
+    }
+
+    /// Whether a message that has reached no queue is a loss.
+    mutating func isLoss(_ message: QueueMessage, at name: QueueName, _ context: QueueContext) -> Bool {
+        let key = message.routingKey
+        if name.name.isEmpty { return !isFormerReplyQueue(name.sibling(key)) }
+        guard let exchange = context.broker.routing[name] else { return true }
+        let (audience, steps) = audiences.audience(of: name, in: context.broker)
         context.charge(Steps.message * steps)
-        cached = (exchange, changedAt, audience)
-        return audience
+        if exchange.routingType == .fanout { return audience == .lasting }
+        let isPersistent = context.properties(of: message)?.isPersistent
+        if isPersistent == true { return true }
+        let wordEnds = key.indices.filter { exchange.routingType == .topic && key[$0] == UInt8(ascii: ".") }
+        let keys = [key] + wordEnds.prefix(Self.maximumWords).map { ByteString(Array(key[...$0])) }
+        if keys.contains(where: { hasDeparted(name, key: $0) }) { return false }
+        guard audience == .none else { return audience == .lasting }
+        // Without any binding, this may be a broadcast, or a binding may have been forgotten. The application must
+        // have said that the message or its exchange is transient.
+        return ![.topic, .headers].contains(exchange.routingType) || isPersistent ?? exchange.isDurable
     }
 
     /// Records a loss. `key` is nil if it is unknown, and `publisher` is nil for a delayed message.

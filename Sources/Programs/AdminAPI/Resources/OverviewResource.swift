@@ -91,10 +91,11 @@ package final class OverviewResource: AdminHandler {
 
     func describe(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        gatherReports { [self] reports in
+        gatherReports { [self, caller = parameters.caller] reports in
             let best = reports.best
             let documents = reports.members.map(\.report)
-            let health = ClusterHealth(reports.alarms, nodeCount: documents.count, spool: context.spool?.report)
+            let alarms = reports.alarms.map { $0.shown(to: caller) }
+            let health = ClusterHealth(alarms, nodeCount: documents.count, spool: context.spool?.report)
             let connections = documents.reduce(Int64.zero) { $0 + ($1?.status.connections ?? 0) }
             let counts = Document(best.counts) + ["connections": connections]
             let traffic = Traffic.sum(documents.map { $0?.traffic }, of: reports.members.map(\.id))

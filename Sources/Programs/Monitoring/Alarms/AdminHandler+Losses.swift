@@ -137,7 +137,7 @@ extension ByteString {
 extension RecentLosses.Kind {
     private static let abortAdvice =
         "Check that its producer has sent the records again. Flink does not if a "
-        + "checkpoint covers them: copy them from 'holdfast consume --uncommitted'."
+        + "checkpoint covers them: the web UI still shows them, marked as aborted."
 
     /// The alarm and the finding that report this kind. `problem` completes a sentence that begins with the subject.
     /// A command raises no alarm, because whoever gave it knows its effect.
@@ -184,12 +184,12 @@ extension RecentLosses.Kind {
             )
         case .queueExpired:
             (
-                .queueDrops, .queueDrops, "was deleted with its messages, because it was unused for x-expires",
+                .queueDrops, .queueDrops, "has lost messages, and was deleted because it was unused for x-expires",
                 "Remove x-expires, or keep a consumer running."
             )
         case .purged: (nil, .purged, "was purged", "If an application does that when it starts, remove the call.")
         case .deleted:
-            (nil, .purged, "was deleted with its messages", "The flag if-empty prevents such a loss.")
+            (nil, .purged, "has lost messages, and was deleted", "Consume a queue's messages before its deletion.")
         case .timedOut:
             (
                 .transactionTimedOut, .transactionAborted,

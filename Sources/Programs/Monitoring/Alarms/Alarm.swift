@@ -61,6 +61,21 @@ extension Alarm {
     }
 }
 
+extension Alarm {
+    func redacted(for caller: AdminCaller) -> Alarm {
+        let text = Self.text(text, code: code, subject: subject, for: caller)
+        return Alarm(code: code, level: level, node: node, subject: subject, text: text, advice: advice)
+    }
+
+    /// The alarm for the overview. One about a name that the caller may not see still counts for the colour.
+    package func shown(to caller: AdminCaller) -> Alarm {
+        guard let subject, !subject.isVisible(to: caller) else { return redacted(for: caller) }
+        return Alarm(
+            code: code, level: level, node: node, text: "Another user's \(subject.kind.rawValue) has this alarm.",
+            advice: "Ask a super user.")
+    }
+}
+
 extension Alarm: JSONConvertible {
     package var jsonValue: JSONValue { report.jsonValue }
 

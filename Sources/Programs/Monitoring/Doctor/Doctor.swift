@@ -35,8 +35,11 @@ package final class Doctor: AdminHandler {
                     AnySequence([clusterFindings, retentionFindings(for: caller)]),
                     AnySequence([heldBack(by: context.alarms.alarmsOfCluster(), for: caller)]),
                     cappedCopyFindings(manager),
-                    AnySequence(unroutable.drops.lazy.map { [Finding(.unroutable, Alarm($0), lost: $0.count)] }),
-                    AnySequence(groupConflicts.lazy.map { [Finding(.groupConflict, Alarm($0))] }),
+                    AnySequence(
+                        unroutable.drops.lazy.map {
+                            [Finding(.unroutable, Alarm($0).redacted(for: caller), lost: $0.count)]
+                        }),
+                    AnySequence(groupConflicts.lazy.map { [Finding(.groupConflict, Alarm($0).redacted(for: caller))] }),
                     AnySequence(reported.lazy.map { Finding(decoding: $0).map { [$0] } ?? [] }),
                     AnySequence(broker.losses.recent.entries.lazy.map { self.findings(of: $0, for: caller) }),
                     AnySequence(Array(broker.topicNumbers).lazy.map { self.findings(ofTopic: $0, manager) }),
@@ -62,7 +65,7 @@ package final class Doctor: AdminHandler {
         if hub.recentRisks.isCut(now: hub.now) { list.cut(.acksZero, .noConfirms, .oneway, .autoAck) }
         let open = hub.clients { !$0.summary.risks.isEmpty }.lazy.flatMap { $0.riskyClients }
         scans.run([AnySequence(open), AnySequence(hub.recentRisks.clients(now: hub.now))].joined()) { [self] in
-            if !$0.risk.isHarmless(in: broker) { list.add(Finding($0)) }
+            if !hub.isHarmless($0.risk) { list.add(Finding($0)) }
         } then: { [self] in
             send(list: [\.cut: list.isCut, \.findings: list.all], respond)
         }
@@ -88,10 +91,7 @@ package final class Doctor: AdminHandler {
     }
 
     private func heldBack(by alarms: [Alarm], for caller: AdminCaller) -> [Finding] {
-        alarms.filter { $0.code.effect == .holdsMessages }.map {
-            let text = Alarm.text($0.text, code: $0.code, subject: $0.subject, for: caller)
-            return Finding(code: .heldBack, subject: $0.subject, text: text, fix: $0.advice)
-        }
+        alarms.filter { $0.code.effect == .holdsMessages }.map { Finding(.heldBack, $0.redacted(for: caller)) }
     }
 
     /// Adds the queue's count to the finding about an auto-ack consumer.
@@ -152,7 +152,7 @@ package final class Doctor: AdminHandler {
     }
 
     private func isRecent(_ time: Int64?) -> Bool {
-        time ?? .min > hub.agreedMilliseconds - RecentRisks.lifetime.wholeMilliseconds
+        time ?? .min > hub.agreedMilliseconds - RecentLosses.lifetime.wholeMilliseconds
     }
 
     private func findings(ofTopic number: UInt32, _ manager: QueueManager) -> [Finding] {
@@ -179,7 +179,7 @@ package final class Doctor: AdminHandler {
     /// Reports dead letters in a queue or topic that the broker has created, and that the user may not know of.
     private func deadLetters(in topic: UInt32, of subject: Alarm.Subject, redrivenBy noun: String) -> [Finding] {
         let count = broker.size(ofTopic: topic).records
-        guard count > 0 else { return [] }
+        guard count > 0, !broker.hasReaders(ofTopic: topic) else { return [] }
         let letters = count == 1 ? "1 dead letter" : "\(count) dead letters"
         return [
             Finding(

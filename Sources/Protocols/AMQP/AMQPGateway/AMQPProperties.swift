@@ -24,8 +24,8 @@ package struct AMQPProperties: ProtocolProperties {
     package var attributes: MessageAttributes { decoded.attributes }
     package var recordKey: ByteSlice? { decoded.recordKey }
     package var headers: FieldTable? { decoded.headers }
-    package var isPersistent: Bool { decoded.deliveryMode == 2 }
-    package var expectsReply: Bool { decoded.replyTo?.isEmpty == false }
+    package var isPersistent: Bool? { decoded.deliveryMode.map { $0 == 2 } }
+    package var replyTo: ByteString? { decoded.replyTo }
     package var extraRoutingKeys: [ByteString]? { decoded.headers?["CC"].map { Self.keys(in: $0.array ?? []) } }
 
     package var routing: RoutingProperties {

@@ -27,11 +27,14 @@ package struct ClientRisk: Hashable {
         return broker.number(ofQueue: name).flatMap(broker.queue(ofTopic:))?.isTemporary ?? true
     }
 
+}
+
+extension GatewayHub {
     /// Whether the target leads only to temporary queues, which promise nothing. The answer can change: this node may
     /// not know a new queue or binding yet. So harmless risks are recorded, too, and judged when they are reported.
-    package func isHarmless(in broker: Broker) -> Bool {
-        guard case .exchange(let name) = target else { return targetsTemporaryQueue(in: broker) }
-        return broker.audience(of: name).audience != .lasting
+    package func isHarmless(_ risk: ClientRisk) -> Bool {
+        guard case .exchange(let name) = risk.target else { return risk.targetsTemporaryQueue(in: broker) }
+        return audiences.audience(of: name, in: broker).audience != .lasting
     }
 }
 
@@ -45,11 +48,11 @@ package struct RiskyClient: Hashable {
 
 /// Risks of recently closed connections. Many publishers connect for only one message.
 package struct RecentRisks {
-    package static let lifetime = Duration.minutes(10)
+    package static let lifetime = RecentLosses.lifetime
     private static let maximumCount = 256
 
     /// Entries, oldest first.
-    private var entries: [(client: RiskyClient, closedAt: Instant)] = []
+    private var entries: [(client: RiskyClient, closedAt: Instant, wasHarmless: Bool)] = []
     private var evictedAt: Instant?
 
     package func clients(now: Instant) -> [RiskyClient] {
@@ -59,20 +62,20 @@ package struct RecentRisks {
     /// Whether a risk that matters was evicted within `lifetime`.
     package func isCut(now: Instant) -> Bool { evictedAt.map { now - $0 < Self.lifetime } ?? false }
 
-    /// Adds a client. In a full list it replaces an entry about a temporary queue. Without one, it replaces an entry of
+    /// Adds a client. In a full list it replaces an entry that was harmless. Without one, it replaces an entry of
     /// its own user and host, so that it cannot hide others.
-    mutating func add(_ client: RiskyClient, _ broker: Broker, now: Instant) {
+    mutating func add(_ client: RiskyClient, isHarmless: Bool, now: Instant) {
         entries.removeAll { $0.client == client || now - $0.closedAt >= Self.lifetime }
         if entries.count == Self.maximumCount {
-            let harmless = entries.firstIndex { $0.client.risk.targetsTemporaryQueue(in: broker) }
+            let harmless = entries.firstIndex { $0.wasHarmless }
             if harmless == nil {
-                if client.risk.targetsTemporaryQueue(in: broker) { return }
+                if isHarmless { return }
                 evictedAt = now
             }
             let own = entries.firstIndex { $0.client.user == client.user && $0.client.host == client.host }
             entries.remove(at: harmless ?? own ?? 0)
         }
-        entries.append((client, now))
+        entries.append((client, now, isHarmless))
     }
 }
 
@@ -103,10 +106,10 @@ extension ClientLink {
 
     private func add(_ risk: ClientRisk) {
         guard risk.target != nil, summary.risks.count >= Self.maximumRisks else { return summary.risks.append(risk) }
-        if let harmless = summary.risks.firstIndex(where: { $0.targetsTemporaryQueue(in: hub.broker) }) {
+        if let harmless = summary.risks.firstIndex(where: hub.isHarmless) {
             summary.risks.remove(at: harmless)
             summary.risks.append(risk)
-        } else if !risk.isHarmless(in: hub.broker) {
+        } else if !hub.isHarmless(risk) {
             summary.risks.append(ClientRisk(kind: risk.kind, target: nil, reason: nil))
         }
     }

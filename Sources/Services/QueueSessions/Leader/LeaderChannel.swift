@@ -91,7 +91,10 @@ final class LeaderChannel {
     /// Gives a delivery its tag, and keeps its receipt until it is settled.
     func record(_ delivery: Delivery, for consumer: LeaderConsumer?) -> ChannelDelivery {
         lastTag &+= 1
-        session.hasJustPublished = false
+        if consumer == nil, delivery.receipt.needsAck {
+            let original = session.server.copies.watch(delivery, of: session)
+            session.fetched = original
+        }
         hold(Unacked(tag: lastTag, receipt: delivery.receipt, consumer: delivery.receipt.needsAck ? consumer : nil))
         return ChannelDelivery(channel: id, consumer: consumer?.description.id ?? 0, tag: lastTag, content: delivery)
     }
@@ -130,8 +133,11 @@ final class LeaderChannel {
             release(delivery, disposition)
             receipts.append(delivery.receipt)
         }
-        if exchange(&session.hasJustPublished, with: false), disposition == .reject, let first = receipts.first {
-            manager.onRepublished(first)
+        if let fetched = session.fetched {
+            if fetched.isCopied, disposition == .reject, receipts.contains(fetched.receipt) {
+                manager.onRepublished(fetched.receipt)
+            }
+            session.fetched = nil
         }
         manager.settle(receipts, disposition, payer: disposition == .ack ? nil : session.publisher.currentPayer())
     }

@@ -78,8 +78,8 @@ final class LeaderSession {
     private var waitsCountUntil = Instant.zero
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
-    /// Whether the connection has published a message since its last delivery or settlement.
-    var hasJustPublished = false
+    /// The last message that the client has fetched, until it settles any.
+    var fetched: CopyWatch.Original? { willSet { if let fetched { server.copies.forget(fetched) } } }
     /// Last operation that is carried out, if no report covers it yet.
     private var unreported: UInt64?
     private var outcomes: [OperationOutcome] = []
@@ -143,6 +143,7 @@ final class LeaderSession {
         inbox = []
         blockedConsumers = BlockedConsumers()
         undecided = nil
+        fetched = nil
         for channel in channels.values { channel.rollBack() }
         cascades.dropWaiters()
     }
@@ -220,7 +221,6 @@ final class LeaderSession {
         manager.charge(items: 1)
         switch entry.operation {
         case .publish(var batch):
-            hasJustPublished = true
             defer { entry.operation = .publish(batch) }
             return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: false)
         case .stage(var batch):
@@ -349,6 +349,7 @@ final class LeaderSession {
             record(number, .unrouted)
         } else {
             let isKept = publish(publication, number: number, isConfirmed: options.contains(.confirmed))
+            if isKept, !server.copies.isEmpty { server.copies.onPublished(publication, by: self) }
             if !isKept, options.contains(.confirmed) { channel.unknownRefusal = number }
         }
     }

@@ -21,6 +21,7 @@ package final class SessionServer {
     let acknowledgements: Acknowledgements
     let metrics: GatewayMetrics
     let timeouts: SessionTimeouts
+    var copies = CopyWatch()
     /// One pipe for each node, oldest first. Closed pipes stay until the next `serve`.
     private var origins: [NodeSessions] = []
     /// Manager of the current term; nil if this node does not lead.

@@ -28,27 +28,28 @@ struct LossReportTests {
     }
 
     private func risks(of client: AMQPClient) -> [ClientRisk.Target?] {
-        (client.socket.link?.riskyClients ?? []).filter { !$0.risk.isHarmless(in: broker) }.map(\.risk.target)
+        (client.socket.link?.riskyClients ?? []).filter { !cluster.gateway.hub.isHarmless($0.risk) }.map(\.risk.target)
     }
 
     private func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
 
     // MARK: Unroutable messages
 
+    /// The exchange is durable. A delivery mode of 0 stands for none.
     @Test(
         arguments: [
-            ("fanout", Audience.none, true, false), ("topic", .none, false, false), ("topic", .none, true, true),
-            ("direct", .none, false, true), ("direct", .temporary, false, false), ("direct", .temporary, true, true),
-            ("topic", .lasting, false, true),
-        ] as [(ByteString, Audience, Bool, Bool)])
-    func onlyABroadcastMayReachNobody(type: ByteString, audience: Audience, isPersistent: Bool, isLoss: Bool) throws {
+            ("fanout", Audience.none, 2, false), ("topic", .none, 1, false), ("topic", .none, 0, true),
+            ("topic", .none, 2, true), ("direct", .none, 1, true), ("direct", .temporary, 0, false),
+            ("direct", .temporary, 2, true), ("topic", .lasting, 1, true),
+        ] as [(ByteString, Audience, UInt8, Bool)])
+    func onlyABroadcastMayReachNobody(type: ByteString, audience: Audience, mode: UInt8, isLoss: Bool) throws {
         try client.declare("own", .exclusive)
-        try client.call(.methods(.exchangeDeclare(name: "e", type: type)))
+        try client.call(.methods(.exchangeDeclare(name: "e", type: type, options: .durable)))
         if audience != .none {
             try client.call(
                 .methods(.queueBind(queue: audience == .lasting ? "q" : "own", exchange: "e", key: "right")))
         }
-        try client.call(.publish("m", to: "wrong", by: "e") { $0.deliveryMode = isPersistent ? 2 : 1 })
+        try client.call(.publish("m", to: "wrong", by: "e") { $0.deliveryMode = mode == 0 ? nil : mode })
         #expect(try lostKeys == (isLoss ? ["wrong"] : []))
     }
 
@@ -57,16 +58,19 @@ struct LossReportTests {
         try caller.declare("replies", .exclusive)
         try caller.call(.methods(.queueBind(queue: "replies", exchange: "amq.direct", key: "caller")))
         try client.call(.methods(.queueBind(queue: "q", exchange: "amq.direct", key: "q")))
+        try caller.call(.methods(.queueBind(queue: "replies", exchange: "amq.topic", key: "ui.user7.*")))
+        try client.call(.methods(.queueBind(queue: "q", exchange: "amq.topic", key: "q")))
         caller.disconnect()
         cluster.settle()
         try client.call(.publish("m", to: "replies"), .publish("m", to: "amq.gen-unknown"))
-        try client.call(.publish("m", to: "caller", by: "amq.direct"))
-        #expect(try lostKeys == [] && broker.losses.queues.dropped[.unroutable] == 3)
+        try client.call(.publish("m", to: "caller", by: "amq.direct"), .publish("m", to: "ui.user7.a", by: "amq.topic"))
+        #expect(try lostKeys == [] && broker.losses.queues.dropped[.unroutable] == 4)
         // The same name, once it has belonged to a lasting queue.
         try client.declare("replies", .durable)
         try client.call(.methods(.queueDelete(name: "replies", ifUnused: false, ifEmpty: false)))
         try client.call(.publish("m", to: "replies"), .publish("m", to: "typo"))
-        #expect(try lostKeys == ["replies", "typo"])
+        try client.call(.publish("m", to: "caller", by: "amq.direct") { $0.deliveryMode = 2 })
+        #expect(try lostKeys == ["replies", "typo", "caller"])
     }
 
     @Test func aDelayedMessageWhoseExchangeIsDeletedIsALoss() throws {
@@ -81,23 +85,51 @@ struct LossReportTests {
 
     // MARK: Drops from queues
 
-    @Test(arguments: [true, false]) func aRejectionIsALossUnlessACopyWasPublished(isRepublished: Bool) throws {
-        try client.call(.publish("a", "b", "c"))
+    @Test(
+        arguments: [
+            ("retry 1: ", "q", true, false), ("failed: ", "other", false, false), ("", "q", false, true),
+            (nil, "other", true, true),
+        ] as [(String?, ByteString, Bool, Bool)])
+    func aRejectionIsALossUnlessACopyWasPublished(stamp: String?, to key: ByteString, isOwn: Bool, isLoss: Bool) throws
+    {
+        let body = String(repeating: "job ", count: 20)
+        let publisher = isOwn ? client : try cluster.connect()
+        try client.declare("other")
+        try client.call(.publish(body))
         try client.call(.methods(.get(queue: "q", noAck: false)))
-        if isRepublished { try client.call(.publish("a")) }
+        try publisher.call(.publish(stamp.map { $0 + body } ?? "a line for the log", to: key))
         try client.call(.methods(.reject(tag: 1, requeue: false)))
-        try client.call(.methods(.get(queue: "q", noAck: false), .reject(tag: 2, requeue: false)))
         cluster.nodes.run(milliseconds: 200)
-        #expect(losses == (isRepublished ? [] : [.dropped]))
-        try client.call(.methods(.get(queue: "q", noAck: false), .reject(tag: 3, requeue: false)))
-        cluster.nodes.run(milliseconds: 200)
-        #expect(losses == [.dropped])
+        #expect(broker.losses.queues.dropped[.rejected] == 1 && losses == (isLoss ? [.dropped] : []))
     }
 
-    @Test(arguments: [true, false]) func anExpiredMessageIsALossUnlessItIsARequest(isRequest: Bool) throws {
-        try client.call(.publish("m") { ($0.expiration, $0.replyTo) = ("10", isRequest ? "caller" : nil) })
+    @Test(arguments: [("replies", false), ("never-declared", true), (nil, true)] as [(ByteString?, Bool)])
+    func anExpiredMessageIsALossUnlessACallerHasWaitedForIt(replyTo: ByteString?, isLoss: Bool) throws {
+        try client.declare("replies", .exclusive)
+        try client.call(.publish("m") { ($0.expiration, $0.replyTo) = ("10", replyTo) })
         cluster.nodes.run(milliseconds: 1_000)
-        #expect(broker.losses.queues.dropped[.expired] == 1 && losses == (isRequest ? [] : [.dropped]))
+        #expect(broker.losses.queues.dropped[.expired] == 1 && losses == (isLoss ? [.dropped] : []))
+    }
+
+    @Test func theLossesOfAQueueOutlastIt() throws {
+        try client.declare("idle", .durable, ["x-message-ttl": .int32(10), "x-expires": .int32(500)])
+        try client.call(.publish("a", "b", to: "idle"))
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(losses == [.queueExpired] && broker.losses.recent.entries.map(\.lost) == [2])
+    }
+
+    @Test func harmlessClientsPushOutNoRealOne() throws {
+        try client.call(.publish("m"))
+        client.disconnect()
+        for number in 0..<260 {
+            let other = try cluster.connect()
+            try other.call(
+                .methods(.exchangeDeclare(name: "e\(number)", type: "fanout")), .publish("m", by: "e\(number)"))
+            other.disconnect()
+        }
+        let hub = cluster.gateway.hub
+        #expect(hub.recentRisks.clients(now: hub.now).first?.risk.target == .queue(name("q")))
+        #expect(hub.recentRisks.isCut(now: hub.now) == false)
     }
 
     @Test(arguments: [true, false]) func aQueueThatExpiresWithMessagesIsALossIfItIsDurable(isDurable: Bool) throws {

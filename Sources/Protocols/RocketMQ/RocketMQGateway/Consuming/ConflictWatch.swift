@@ -6,10 +6,12 @@ import HoldfastRocketMQWire
 /// Compares the members of each group that has changed, on the leader.
 struct ConflictWatch {
     private static let interval = Duration.milliseconds(250)
-    /// Number of members after which a check leaves the remaining groups to the next one.
+    /// Number of members and subscriptions after which a check leaves the remaining groups to the next one.
     private static let membersPerCheck = 2_000
     /// Maximum number of different subscription lists that are compared in one group.
     private static let maximumVariants = 8
+    /// Size of the filters that are parsed for one group, in bytes. Beyond it, different texts count as different.
+    private static let maximumParsedBytes = 32 << 10
     /// Maximum number of ended conflicts that are kept.
     private static let maximumEnded = 1_000
 
@@ -40,7 +42,7 @@ struct ConflictWatch {
         while budget > 0, let group = changed.popFirst() {
             isChanged.remove(group)
             let all = members(group)
-            budget -= 1 + all.count
+            budget -= all.reduce(1) { $0 + 1 + $1.consumer.subscriptions.count }
             let sharing = all.filter { $0.consumer.model == .clustering }
             let variants = Self.variants(of: sharing)
             let mixed = !sharing.isEmpty && hasKafkaMembers(group) ? "has both Kafka and RocketMQ members" : nil
@@ -85,6 +87,7 @@ struct ConflictWatch {
 
     private static func differentFilters(in members: [MemberDirectory.Member]) -> String? {
         guard members.count > 1 else { return nil }
+        var parsedBytes = 0
         var first: [ByteString: (subscription: Subscription, id: ByteString)] = [:]
         for member in members {
             for own in member.consumer.subscriptions where !isRetryTopic(own.topic) {
@@ -92,7 +95,9 @@ struct ConflictWatch {
                     first[own.topic] = (own, member.id)
                     continue
                 }
-                guard known.expression != own.expression, known.parseFilter() != own.parseFilter() else { continue }
+                guard known.expression != own.expression else { continue }
+                parsedBytes += known.expression.count + own.expression.count
+                if parsedBytes <= maximumParsedBytes, known.parseFilter() == own.parseFilter() { continue }
                 return "has members with different filters for topic \(quote(own.topic)): \(quote(known.expression)) "
                     + "(client \(quote(id))) and \(quote(own.expression)) (client \(quote(member.id)))"
             }
