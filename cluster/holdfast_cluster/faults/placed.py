@@ -187,3 +187,15 @@ class PlacedNode(Node):
 def placed(node: Node) -> PlacedNode:
     """A node of a stage with its real type, which `Cluster` does not keep."""
     return narrow(node, PlacedNode)
+
+
+def metric_sums(node: Node) -> dict[str, float]:
+    """Each metric of the node, summed over its labels. Empty without an answer."""
+    status, page = node.get("/metrics") or (0, b"")
+    sums = {}
+    for line in page.decode().splitlines() if status == 200 else ():
+        if line.startswith("holdfast_"):
+            series, value = line.removeprefix("holdfast_").rsplit(" ", 1)
+            name = series.partition("{")[0]
+            sums[name] = sums.get(name, 0) + float(value)
+    return sums

@@ -15,11 +15,11 @@ from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import report
 from holdfast_cluster.faults.measurements import conclude, figure, leader_and_followers
 from holdfast_cluster.faults.narrowing import required
-from holdfast_cluster.faults.placed import compare_nodes
+from holdfast_cluster.faults.placed import compare_nodes, metric_sums
 from holdfast_cluster.faults.soak.ageing import SASL_OFFSET, AgeingTraffic
 from holdfast_cluster.faults.soak.ledger import MESSAGE_BYTES
 from holdfast_cluster.faults.soak.levels import CHECKER, OUTAGE, PARTS, Sample, judge, judge_restarts
-from holdfast_cluster.faults.soak.space import SpaceMeter, judge_space, metric_sums
+from holdfast_cluster.faults.soak.space import SpaceMeter, judge_space
 from holdfast_cluster.faults.soak.traffic import RATES, Client
 from holdfast_cluster.faults.stage import LOG_SETTINGS
 from holdfast_cluster.faults.storage import SMALL_MEGABYTES, WatchedStorage, why_no_loop_devices

@@ -4,6 +4,7 @@ from collections.abc import Hashable, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
+from holdfast_cluster.faults.placed import metric_sums
 from holdfast_cluster.faults.report import Row
 from holdfast_cluster.faults.soak.levels import PARTS
 from holdfast_cluster.nodes import Node
@@ -18,18 +19,6 @@ class Reading(NamedTuple):
     proposed: float
     moved: float
     refusals: int
-
-
-def metric_sums(node: Node) -> dict[str, float]:
-    """Each metric of the node, summed over its labels. Empty without an answer."""
-    status, page = node.get("/metrics") or (0, b"")
-    sums = {}
-    for line in page.decode().splitlines() if status == 200 else ():
-        if line.startswith("holdfast_"):
-            series, value = line.removeprefix("holdfast_").rsplit(" ", 1)
-            name = series.partition("{")[0]
-            sums[name] = sums.get(name, 0) + float(value)
-    return sums
 
 
 class SpaceMeter:
