@@ -1,7 +1,8 @@
 """Runs a shell command, and kills all its descendants when it exits, including daemons that have left its session.
 
-The arguments are the parent's process id and the command. SIGTERM is forwarded to all descendants. SIGHUP kills them,
-and so does the death of the parent. Uses only the standard library, so that the command's environment does not matter.
+The arguments are the parent's process id and the command. SIGTERM is forwarded to the command's main processes. SIGHUP
+kills all descendants, and so does the death of the parent. Uses only the standard library, so that the command's
+environment does not matter.
 """
 
 import ctypes
@@ -14,17 +15,40 @@ from contextlib import suppress
 
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 SIGNALS = {signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP}
+SHELLS = {"sh", "ash", "bash", "busybox", "dash", "ksh", "zsh"}
 
 
-def descendants(ancestor: int) -> list[int]:
-    """Process ids, with each parent before its children."""
+def process_tree() -> defaultdict[int, list[int]]:
+    """Children of each process, by process id."""
     children = defaultdict(list)
     for pid in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError), open(f"/proc/{pid}/stat", "rb") as stat:  # The process may have exited.
             children[int(stat.read().rpartition(b")")[2].split()[1])].append(int(pid))
+    return children
+
+
+def descendants(ancestor: int) -> list[int]:
+    """Process ids, with each parent before its children."""
+    children = process_tree()
     found = children.pop(ancestor, [])
     for parent in found:
         found += children.pop(parent, [])
+    return found
+
+
+def main_processes(ancestor: int) -> set[int]:
+    """The topmost descendants, looking through shells, which do not forward signals.
+
+    Their children are left out, as in Kubernetes: a pool such as Celery's fails the task of a worker that is signalled.
+    """
+    children, found = process_tree(), set()
+    candidates = children.pop(ancestor, [])
+    for pid in candidates:
+        with suppress(OSError):  # The process may have exited.
+            if os.path.basename(os.readlink(f"/proc/{pid}/exe")) in SHELLS and pid in children:
+                candidates += children.pop(pid)
+            else:
+                found.add(pid)
     return found
 
 
@@ -46,17 +70,19 @@ def reap() -> dict[int, int]:
 
 def supervise(shell: int) -> int:
     is_stopping = False
+    signalled: set[int] = set()
     while (number := signal.sigwait(SIGNALS)) != signal.SIGHUP:
-        if number == signal.SIGTERM:
-            is_stopping = True
-            signal_all(descendants(os.getpid()), number)
+        is_stopping = is_stopping or number == signal.SIGTERM
         code = reap().get(shell)
-        if is_stopping:
-            # The shell exits at once, while its children may still be shutting down.
-            if not descendants(os.getpid()):
-                return 0
-        elif code is not None:
-            return code
+        if not is_stopping:
+            if code is not None:
+                return code
+        elif descendants(os.getpid()):
+            # A launcher that dies without forwarding the signal makes its child a main process.
+            signal_all(pids := main_processes(os.getpid()) - signalled, signal.SIGTERM)
+            signalled |= pids
+        else:
+            return 0
     return 128 + signal.SIGKILL
 
 
