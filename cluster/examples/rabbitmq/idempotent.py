@@ -17,5 +17,5 @@ for delivery, _, body in channel.consume(os.environ["QUEUE"]):
     payment = body.decode()
     with database:
         is_new = database.execute("INSERT OR IGNORE INTO payments VALUES (?, 100)", [payment]).rowcount
-    print(payment if is_new else f"duplicate {payment}")
+        print(payment if is_new else f"duplicate {payment}")  # The id counts as seen only if this work succeeds.
     channel.basic_ack(delivery.delivery_tag)

@@ -17,5 +17,5 @@ for delivery, _, body in channel.consume(os.environ["QUEUE"]):
     payment = body.decode()
     with database:
         database.execute("INSERT INTO payments VALUES (?, 100)", [payment])
-    print(payment)
+        print(payment)
     channel.basic_ack(delivery.delivery_tag)

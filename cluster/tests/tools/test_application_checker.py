@@ -7,7 +7,7 @@ import pytest
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.applications import examples, programs
 from holdfast_cluster.faults.applications.results import Result, has_passed, write_junit
-from holdfast_cluster.faults.applications.verdicts import NOT_PROCESSED, NOT_STORED, UNPLACED
+from holdfast_cluster.faults.applications.verdicts import NOT_PROCESSED, NOT_STORED, SKIPPED, UNPLACED
 from holdfast_cluster.faults.outcomes import Outcome
 from holdfast_cluster.paths import REPOSITORY
 
@@ -29,13 +29,20 @@ def test_a_loss_is_placed_only_if_the_search_has_found_all_processed_ids(stored,
         assert (found.label, found.verdict.losses) == ("LOST", {place: ["b"]})
 
 
+@pytest.mark.parametrize("stored", ["abc", ""])
+@pytest.mark.parametrize("processed, skipped", [("ac", "b"), ("ab", "c")])
+def test_a_duplicate_that_was_never_processed_is_lost(processed, skipped, stored):
+    found = result(processed=processed, skipped=skipped, stored=stored)
+    assert (found.label, found.verdict.losses, found.verdict.processed) == ("LOST", {SKIPPED: [skipped]}, 2)
+
+
 @pytest.mark.parametrize(
     "label, history",
     [
         ("ok", {}),
         ("ok", {"processed": "bc"}),
         ("ok", {"processed": "abbc"}),
-        ("ok", {"processed": "ac", "skipped": "bc", "forbids_duplicates": True}),
+        ("ok", {"skipped": "bc", "forbids_duplicates": True}),
         ("DUPLICATED", {"processed": "abbc", "forbids_duplicates": True}),
         ("SLOW", {"processed": "ac", "is_consumer_settled": False}),
         ("STUCK", {"processed": "a"}),

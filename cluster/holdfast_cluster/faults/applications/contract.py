@@ -10,7 +10,8 @@ SUMMARY = """\
   1. Connect to $KAFKA_BROKERS, $AMQP_URL or $NAMESRV_ADDR. Use the topic $TOPIC, or declare the queue $QUEUE.
   2. The producer keeps sending about 10 messages a second. Each contains an id: $ID_PREFIX followed by a counter.
   3. The producer prints the id, alone on a line, when it considers the message sent.
-  4. The consumer prints the id as the last step of its work. If it skips a duplicate, it prints 'duplicate ID'.
+  4. The consumer prints the id as the last step of its work, but before it records the id as done: print inside
+     the transaction. If it skips a duplicate, it prints 'duplicate ID'.
   5. Logs go to standard error. A program that exits is restarted, with a new $ID_PREFIX."""
 
 

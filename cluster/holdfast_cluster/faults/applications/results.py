@@ -12,6 +12,7 @@ from holdfast_cluster.faults.applications.verdicts import (
     DUPLICATED,
     NOT_PROCESSED,
     NOT_STORED,
+    SKIPPED,
     UNPLACED,
     History,
     judge,
@@ -22,6 +23,7 @@ REMEDIES = {
     NOT_PROCESSED: "Acknowledge after the work: turn off auto-commit and commit afterwards, with "
     "auto.offset.reset=earliest (Kafka), ack manually (AMQP), or return success last (RocketMQ). "
     "The work includes printing the id.",
+    SKIPPED: "Record an id after its work, or in the same transaction. Print the id before that commit.",
     UNPLACED: "Put the id into the message as plain text, and the suite will show where it was lost.",
     DUPLICATED: "Make the consumer idempotent: store the id in the same transaction as the work, and skip known ids.",
 }

@@ -49,7 +49,7 @@ def section(result: Result, logs: str) -> Iterator[str]:
 def draw(result: Result) -> bytes:
     outcome, history, origin = result.outcome, result.history, result.outcome.began
     sent = dict(list(first_times(history.sent).items())[-result.verdict.sent :])
-    done = {id_: time for id_, time in first_times(sorted(history.processed + history.skipped)).items() if id_ in sent}
+    done = {id_: time for id_, time in first_times(history.processed).items() if id_ in sent}
     limits = 0, max(*sent.values(), *done.values()) - origin + 1
     figure = Figure(figsize=(12, 3.2), dpi=110)
     counts, roles = figure.subplots(2, sharex=True, height_ratios=(3, 1))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 NOT_STORED, NOT_PROCESSED, UNPLACED = "never reached the log", "stored, but never processed", "at an unknown place"
-DUPLICATED = "processed more than once"
+SKIPPED, DUPLICATED = "skipped as a duplicate, but never processed", "processed more than once"
 
 
 @dataclass
@@ -61,7 +61,7 @@ def first_times(lines: list[tuple[float, str]]) -> dict[str, float]:
 
 def judge(history: History) -> Verdict:
     """Judges the ids from the first processed one on, because earlier ones may predate the subscription."""
-    done = first_times(sorted(history.processed + history.skipped))
+    done, skipped = first_times(history.processed), first_times(history.skipped)
     stored, unacked = set(history.stored), set(history.unacked)
     sent = list(first_times(history.sent))
     sent = sent[next((index for index, id_ in enumerate(sent) if id_ in done), len(sent)) :]
@@ -76,7 +76,10 @@ def judge(history: History) -> Verdict:
         if id_ in done:
             continue
         is_passed = history.is_consumer_settled and index < last_done
-        if not can_place:
+        if id_ in skipped:
+            # Another thread or instance may still finish the first delivery.
+            place, is_lost = SKIPPED, history.is_consumer_settled and id_ not in unacked
+        elif not can_place:
             place, is_lost = UNPLACED, is_passed and history.is_producer_settled and not history.backlogs
         elif id_ in stored:
             place, is_lost = NOT_PROCESSED, is_passed and id_ not in unacked
