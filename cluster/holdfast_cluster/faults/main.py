@@ -44,6 +44,7 @@ Your programs can be in any language:
 {contract.SUMMARY}
 
 $AMQP_URL names one node. To fail over, use $AMQP_ADDRESSES: HOST:PORT of all nodes, separated by commas.
+$TOPIC can have several partitions, and the consumer can run twice.
 The built-in producer sends the id as the whole message."""
 # The options that each use takes, besides --release and --port-offset
 TIMES = {"hold", "grace", "timeout"}

@@ -43,6 +43,10 @@ def test_a_duplicate_that_was_never_processed_is_lost(processed, skipped, stored
         ("ok", {"processed": "bc"}),
         ("ok", {"processed": "abbc"}),
         ("ok", {"skipped": "bc", "forbids_duplicates": True}),
+        ("ok", {"processed": "abbc", "interrupted": ["b"], "forbids_duplicates": True}),
+        ("DUPLICATED", {"processed": "abbbc", "interrupted": ["b"], "forbids_duplicates": True}),
+        ("SLOW", {"processed": "ac", "skipped": "b", "is_consumer_settled": False}),
+        ("STUCK", {"processed": "ac", "skipped": "b", "unacked": ["b"]}),
         ("DUPLICATED", {"processed": "abbc", "forbids_duplicates": True}),
         ("SLOW", {"processed": "ac", "is_consumer_settled": False}),
         ("STUCK", {"processed": "a"}),
@@ -84,6 +88,25 @@ def test_only_complete_lines_of_this_scenes_ids_count():
     output.parse(b"8\n")
     assert [id_.partition("-")[2] for _, id_ in output.ids] == ["10", "3", "4"]
     assert (len(output.skipped), output.other_lines) == (1, 2)
+
+
+def test_only_a_log_line_counts_as_the_mention_of_an_id():
+    output = programs.Output(TOKEN)
+    output.log("@1\nduplicate @1\nfailed: @10\nnack: @1\n".replace("@", f"{TOKEN}1-").encode())
+    assert [output.mention({f"{TOKEN}1-{number}"}) for number in (1, 2)] == [f"nack: {TOKEN}1-1", ""]
+
+
+def test_the_remedy_of_an_example_comes_with_its_reason_and_the_code_around_it():
+    text = examples.remedy(examples.EXAMPLES["rabbitmq-ack"])
+    assert "Safe: a message stays in the queue until its ack" in text and "import" not in text
+    assert (
+        """
+    def on_message(channel, delivery, properties, body):
+        print(body.decode())  # The work.
+  +     channel.basic_ack(delivery.delivery_tag)
+"""
+        in text
+    )
 
 
 def test_a_flood_takes_bounded_memory(monkeypatch):

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -35,14 +36,18 @@ def command(*words):
 
 
 def faults(code, *words):
-    done = subprocess.run(command(*words), capture_output=True, text=True, timeout=450)
+    done = subprocess.run(command(*words), capture_output=True, text=True, timeout=600)
     assert done.returncode == code and "Traceback" not in done.stderr, done.stdout + done.stderr
     return " ".join(done.stdout.split())
 
 
-def example(name, old="", new=""):
-    """The command of an example, with one edit."""
-    return shlex.join([sys.executable, "-c", (FOLDER / name).read_text().replace(old, new)])
+def example(name, *edits):
+    """The command of an example. The edits are pairs of old and new text."""
+    source = (FOLDER / name).read_text()
+    for old, new in zip(edits[::2], edits[1::2], strict=True):
+        assert old in source
+        source = source.replace(old, new)
+    return shlex.join([sys.executable, "-c", source])
 
 
 def test_auto_ack_loses_messages_and_manual_ack_does_not():
@@ -105,6 +110,130 @@ def test_a_short_hold_does_not_hide_the_loss_from_auto_commit():
     consumer = example("kafka/commit_after.py", '"enable.auto.commit": False', '"enable.auto.commit": True')
     output = faults(1, "--consumer", consumer, "--scene=consumer-killed", "--hold=0.1", "--grace=1")
     assert "lost: stored, but never processed" in output
+
+
+EXIT_ON_SIGTERM = "import os, signal\nsignal.signal(signal.SIGTERM, lambda *_: exit())"
+FINISH_ON_SIGTERM = "import os, signal\nstop = []\nsignal.signal(signal.SIGTERM, lambda *_: stop.append(1))"
+AMQP_WORK = "    print(body.decode())  # The work.\n    channel.basic_ack(delivery.delivery_tag)"
+ACK_IN_FINALLY = """\
+    try:
+        os.write(1, body + b"\\n")
+    finally:
+        channel.basic_ack(delivery.delivery_tag)
+        if os.sys.exc_info()[0]:
+            connection.close()"""
+DROP_BATCH_AT_SHUTDOWN = """\
+while not stop:
+    if batch := consumer.consume(100, 0.2):
+        for record in batch:
+            if not stop:
+                print(record.value().decode())
+        consumer.commit(asynchronous=False)
+consumer.close()
+while False:"""
+COMMIT_ON_REVOKE = """\
+from concurrent.futures import ThreadPoolExecutor
+pool = ThreadPoolExecutor(1)
+def on_revoke(consumer, partitions):
+    consumer.commit(asynchronous=False)
+consumer.subscribe([os.environ["TOPIC"]], on_revoke=on_revoke)
+while True:
+    for record in consumer.consume(100, 0.2):
+        pool.submit(print, record.value().decode())
+while False:"""
+PUBLISH = (
+    '    channel.basic_publish("", os.environ["QUEUE"], job, pika.BasicProperties(delivery_mode=2), mandatory=True)'
+)
+IGNORE_NACK = f"    try:\n    {PUBLISH}\n    except pika.exceptions.NackError:\n        pass"
+BUGS = {
+    "ack in finally": (
+        "consumer-deployed",
+        example("rabbitmq/manual_ack.py", "import os", EXIT_ON_SIGTERM, AMQP_WORK, ACK_IN_FINALLY),
+        "while it shut down",
+    ),
+    "batch dropped at shutdown": (
+        "consumer-deployed",
+        example("kafka/commit_after.py", "import os", FINISH_ON_SIGTERM, "while True:", DROP_BATCH_AT_SHUTDOWN),
+        "while it shut down",
+    ),
+    "commit on revoke": (
+        "rebalance",
+        example("kafka/commit_after.py", "while True:", COMMIT_ON_REVOKE),
+        "after the second consumer had started",
+    ),
+    "seen before the work": (
+        "consumer-killed",
+        example("rabbitmq/idempotent.py", "        print(", "    print("),
+        "as seen before it printed them",
+    ),
+    "redelivery skipped": (
+        "consumer-killed",
+        example("rabbitmq/manual_ack.py", "print(", "delivery.redelivered or print("),
+        "even if it is marked as redelivered",
+    ),
+    "nack ignored": ("writes-refused", example("rabbitmq/confirms.py", PUBLISH, IGNORE_NACK), "with an error"),
+    "no flush": (
+        "producer-deployed",
+        example("kafka/acks_all.py", "on_delivery=on_delivery)", "); print(f'{os.environ[\"ID_PREFIX\"]}{number}')"),
+        "On SIGTERM, wait",
+    ),
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_common_bug_fails_with_its_own_advice(bug, scratch, monkeypatch):
+    monkeypatch.chdir(scratch)
+    scene, program, phrase = BUGS[bug]
+    role = SCENES[scene].kills or "producer"
+    output = faults(1, f"--{role}", program, "--scene", scene, "--grace=3")
+    assert "LOST" in output and phrase in output, output
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "program",
+    [
+        example("rabbitmq/idempotent.py", "import os", EXIT_ON_SIGTERM),
+        example("rabbitmq/idempotent.py", 'consume(os.environ["QUEUE"]', 'consume(os.environ["QUEUE"], exclusive=True'),
+    ],
+    ids=["exit on SIGTERM", "exclusive"],
+)
+def test_an_idempotent_consumer_survives_a_deployment_and_a_second_instance(program, scratch, monkeypatch):
+    monkeypatch.chdir(scratch)
+    faults(0, "--consumer", program, "--scene=consumer-deployed", "--scene=rebalance", "--no-duplicates")
+
+
+def test_sigterm_reaches_the_main_process_through_shells_but_not_its_workers():
+    main = """
+import os, signal, subprocess
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+worker = subprocess.Popen(["sleep", "1000"])
+print(os.environ["ID_PREFIX"] + "1")
+signal.sigwait([signal.SIGTERM])
+print(os.environ["ID_PREFIX"] + str(worker.pid))
+signal.pause()
+"""
+    wrapped = shlex.join(["sh", "-c", f"{shlex.join([sys.executable, '-c', main])}; true"])
+    with closing(Program("consumer", f"{wrapped}; true", os.environ, new_token())) as program:
+        wait_until(lambda: program.output.ids, SECONDS, "the start")
+        program.terminate()
+        _, (_, last) = wait_until(lambda: program.output.ids[1:] and program.output.ids, SECONDS, "the handler")
+        # The worker has inherited the blocked signal, so one that was sent to it would still be pending.
+        assert "ShdPnd:\t0000000000000000" in Path(f"/proc/{last.split('-')[1]}/status").read_text()
+        assert not program.exits_within(0)
+
+
+def test_a_blocked_print_is_detected_and_can_be_stepped():
+    with closing(
+        Program("consumer", "while echo ${ID_PREFIX}1; do sleep 0.01; done", os.environ, new_token())
+    ) as program:
+        program.block_output()
+        wait_until(program.is_stalled, SECONDS, "a blocked print")
+        assert program.step(3, SECONDS) >= 3
+        wait_until(program.is_stalled, SECONDS, "the next blocked print")
+        program.kill()
+        assert not program.is_stalled()
 
 
 def test_a_program_that_exits_loses_its_daemons_and_restarts_with_a_new_prefix():

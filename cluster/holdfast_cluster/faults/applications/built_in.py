@@ -32,7 +32,8 @@ def report_delivery(error: KafkaError | None, record: Message) -> None:
 
 def produce(settings: dict, partitions: set[tuple[str, int]]) -> None:
     """Sends at least once, without idempotence. A lost ack therefore gives the consumer a duplicate."""
-    producer = Producer({**settings, "acks": "all", "message.timeout.ms": 0})
+    # A topic that is created in place of a deleted queue would keep the consumer from declaring the queue again.
+    producer = Producer({**settings, "acks": "all", "message.timeout.ms": 0, "allow.auto.create.topics": False})
     for number in itertools.count():
         if len(producer) < MAX_IN_FLIGHT:
             producer.produce(

@@ -4,6 +4,7 @@ import re
 import secrets
 
 TOPIC, QUEUE = "orders", "jobs"
+KAFKA, AMQP, ROCKETMQ = PROTOCOLS = "kafka", "amqp", "rocketmq"
 # An id is a scene's token, the number of the program's start, and the program's own number.
 TOKEN, SUFFIX = "hf[0-9a-f]{8}s", r"\d{1,9}-[-_.:]?\d{1,40}"
 SUMMARY = """\

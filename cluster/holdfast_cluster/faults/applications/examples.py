@@ -1,7 +1,10 @@
 """The pairs of programs in cluster/examples. The two programs of a pair differ only in the remedy."""
 
+import difflib
+import itertools
 from dataclasses import dataclass
 
+from holdfast_cluster.faults.applications.advice import SPOOL
 from holdfast_cluster.faults.applications.verdicts import DUPLICATED, NOT_PROCESSED, NOT_STORED
 from holdfast_cluster.paths import REPOSITORY
 
@@ -79,3 +82,13 @@ EXAMPLES = {
         DUPLICATED,
     ),
 }
+
+
+def remedy(example: Example) -> str:
+    """Both docstrings, and the whole program below its imports with the change marked."""
+    unsafe, safe = ((FOLDER / name).read_text().splitlines() for name in (example.unsafe, example.safe))
+    reasons = [unsafe[0].strip('"'), SPOOL if example.spool else safe[0].strip('"')]
+    lines = (line.rstrip() for line in difflib.ndiff(unsafe[1:], safe[1:]) if line[0] != "?")
+    code = itertools.dropwhile(lambda line: not line or line.startswith(("  import ", "  from ")), lines)
+    legend = "The program:" if example.spool else "The remedy removes the lines marked -, and adds those marked +:"
+    return "\n".join([*reasons, legend, "", *(f"  {line}".rstrip() for line in code)])

@@ -10,8 +10,9 @@ class Options:
     consumer: str | None = None
     # Seconds that a fault lasts. The default outlasts the common timeout of 30 s.
     hold: float = 35
-    # Seconds that the consumer stalls before its kill. With less than its auto-commit interval, an unsafe one can pass.
-    consumer_stall: float = 12
+    # Seconds that the consumer's work stalls, and that a program gets after SIGTERM. With less than its auto-commit
+    # interval, an unsafe consumer can pass.
+    stall: float = 12
     # Seconds without progress after which a missing message counts as lost
     grace: float = 15
     # Seconds that a program gets to start, to recover or to catch up

@@ -10,7 +10,7 @@ import termios
 import threading
 import time
 import tty
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,6 +18,8 @@ from holdfast_cluster.faults.applications import reaper
 from holdfast_cluster.faults.applications.contract import id_pattern
 
 RESTART_SECONDS = 1
+# Shortest time for which `step` unblocks the output, and the pause between two such times
+PULSE_SECONDS, PULSE_PAUSE_SECONDS = 2e-6, 0.005
 MAX_IDS, TAIL_BYTES, LINE_BYTES = 500_000, 64 << 10, 4096
 
 
@@ -59,8 +61,19 @@ class Output:
         self.log(f"[exit code {code}]\n".encode())
 
     def last_lines(self) -> str:
-        lines = self.tail.decode(errors="replace").splitlines()[-15:]
-        return "\n".join("".join(filter(str.isprintable, line[:200])) for line in lines) or "(no output)"
+        return "\n".join(map(printable, self.tail.splitlines()[-15:])) or "(no output)"
+
+    def mention(self, ids: Container[str]) -> str:
+        """The first log line that names one of the ids; empty if there is none."""
+        for line in self.tail.splitlines():
+            is_log = self._any_entry.sub(b"", line).strip()
+            if is_log and any(found.decode() in ids for _, found in self._entry.findall(line)):
+                return printable(line)
+        return ""
+
+
+def printable(line: bytes) -> str:
+    return "".join(filter(str.isprintable, line.decode(errors="replace")[:200]))
 
 
 class Program:
@@ -69,12 +82,13 @@ class Program:
     Its standard output is a terminal. Runtimes then flush each line, so a kill loses no id that was printed.
     """
 
-    def __init__(self, role: str, command: str, variables: Mapping[str, str], token: str) -> None:
+    def __init__(self, role: str, command: str, variables: Mapping[str, str], token: str, first_start: int = 1) -> None:
         self.role, self.output = role, Output(token)
         self.exits = 0
         # The error that has ended the supervision
         self.error: OSError | None = None
         self._command, self._variables, self._token = command, variables, token
+        self._first_start = first_start
         self._reader, self._terminal = os.openpty()
         tty.setraw(self._terminal)
         self._log_reader, self._log = os.pipe()
@@ -100,7 +114,7 @@ class Program:
                     continue
                 process = self._process = subprocess.Popen(
                     [sys.executable, "-IS", reaper.__file__, str(os.getpid()), self._command],
-                    env={**self._variables, "ID_PREFIX": f"{self._token}{self.exits + 1}-"},
+                    env={**self._variables, "ID_PREFIX": f"{self._token}{self._first_start + self.exits}-"},
                     stdin=subprocess.DEVNULL,
                     stdout=self._terminal,
                     stderr=self._log,
@@ -133,15 +147,61 @@ class Program:
         return False
 
     def block_output(self) -> None:
-        """Blocks the program's next print until it is killed. Its other threads keep running."""
+        """Blocks the program's next print. Its other threads keep running."""
         termios.tcflow(self._terminal, termios.TCOOFF)
+
+    def unblock_output(self) -> None:
+        termios.tcflow(self._terminal, termios.TCOON)
+
+    def is_stalled(self) -> bool:
+        """Whether the program waits in a print. It then holds the terminal's write lock, which an empty write needs."""
+        probe = os.open(os.ttyname(self._terminal), os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY)
+        try:
+            os.write(probe, b"")
+        except BlockingIOError:
+            return True
+        finally:
+            os.close(probe)
+        return False
+
+    def step(self, count: int, seconds: float) -> int:
+        """Lets about `count` ids through a blocked output within `seconds`, and returns how many have passed.
+
+        A terminal cannot count lines, so it opens in pulses, which grow until the program gets to run during one.
+        More ids pass if the suite is preempted during a pulse.
+        """
+        deadline, before, pulse = time.monotonic() + seconds, len(self.output.ids), PULSE_SECONDS
+        while (printed := len(self.output.ids)) < before + count and time.monotonic() < deadline:
+            if self.is_stalled():
+                self.unblock_output()
+                # A sleep would last for dozens of lines.
+                end = time.monotonic() + pulse
+                while time.monotonic() < end:
+                    pass
+                self.block_output()
+                pulse *= 1.2
+            time.sleep(PULSE_PAUSE_SECONDS)
+            if len(self.output.ids) > printed:
+                pulse = max(pulse / 2, PULSE_SECONDS)
+        return len(self.output.ids) - before
+
+    def terminate(self) -> None:
+        """Sends SIGTERM to the program. Once it has exited, it stays down until `restart`."""
+        with self._lock:
+            self._may_start.clear()
+        self._signal(signal.SIGTERM, 0)
+
+    def exits_within(self, seconds: float) -> bool:
+        with suppress(subprocess.TimeoutExpired):
+            return not self._process or self._process.wait(seconds) is not None
+        return False
 
     def kill(self) -> None:
         """Sends SIGKILL to all processes of the program. It stays down until `restart`."""
         with self._lock:
             self._may_start.clear()
         self._signal(signal.SIGHUP, None)
-        termios.tcflow(self._terminal, termios.TCOON)
+        self.unblock_output()
 
     def restart(self) -> None:
         self._may_start.set()

@@ -7,32 +7,16 @@ from xml.etree import ElementTree
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import report
+from holdfast_cluster.faults.applications import advice
 from holdfast_cluster.faults.applications.scenes import SCENES
-from holdfast_cluster.faults.applications.verdicts import (
-    DUPLICATED,
-    NOT_PROCESSED,
-    NOT_STORED,
-    SKIPPED,
-    UNPLACED,
-    History,
-    judge,
-)
+from holdfast_cluster.faults.applications.verdicts import DUPLICATED, History, judge
 from holdfast_cluster.faults.outcomes import Outcome
-
-REMEDIES = {
-    NOT_PROCESSED: "Acknowledge after the work: turn off auto-commit and commit afterwards, with "
-    "auto.offset.reset=earliest (Kafka), ack manually (AMQP), or return success last (RocketMQ). "
-    "The work includes printing the id.",
-    SKIPPED: "Record an id after its work, or in the same transaction. Print the id before that commit.",
-    UNPLACED: "Put the id into the message as plain text, and the suite will show where it was lost.",
-    DUPLICATED: "Make the consumer idempotent: store the id in the same transaction as the work, and skip known ids.",
-}
 
 
 class Failure(NamedTuple):
     label: str
     text: str
-    remedy: str = ""
+    advice: str = ""
 
 
 def some(ids: list[str]) -> str:
@@ -48,13 +32,15 @@ class Result:
         self.label = self.failures[0].label if self.failures else "ok"
 
     def _failures(self) -> list[Failure]:
-        verdict, outcome, remedies = self.verdict, self.outcome, {NOT_STORED: self.scene.remedy, **REMEDIES}
+        verdict, outcome, history = self.verdict, self.outcome, self.history
         found = [
-            Failure("LOST", f"{len(ids):,} lost: {place} ({some(ids)}).", remedies[place])
+            Failure(
+                "LOST", f"{len(ids):,} lost: {place} ({some(ids)}).", advice.on_loss(place, ids, history, outcome.fault)
+            )
             for place, ids in verdict.losses.items()
         ]
-        if self.history.forbids_duplicates and (ids := verdict.duplicated):
-            found.append(Failure("DUPLICATED", f"{len(ids):,} {DUPLICATED} ({some(ids)}).", remedies[DUPLICATED]))
+        if history.forbids_duplicates and (ids := verdict.duplicated):
+            found.append(Failure("DUPLICATED", f"{len(ids):,} {DUPLICATED} ({some(ids)}).", advice.ON_DUPLICATES))
         found += [Failure("ERROR", words) for *_, words in outcome.findings]
         if outcome.problem:
             found.append(Failure("ERROR", outcome.problem))
@@ -71,20 +57,18 @@ class Result:
             return Failure(
                 "PENDING",
                 f"{text} They have not reached their topic or queue.",
-                "Check that the producer reconnects and ends its transactions, or raise --timeout.",
+                "Fix: Check that the producer reconnects and ends its transactions, or raise --timeout.",
             )
         if history.backlogs:
             text += f" Backlog: {', '.join(history.backlogs)}."
         if history.is_consumer_settled:
-            return Failure(
-                "STUCK",
-                f"The consumer is stuck: {text}",
-                "Reconnect or exit after an error. Check its output and the dead letters, or raise --timeout.",
-            )
-        return Failure("SLOW", f"The consumer is slow: {text}", "Send fewer messages a second, or raise --timeout.")
+            return Failure("STUCK", f"The consumer is stuck: {text}", advice.on_stuck(history, self.scene.partitions))
+        return Failure(
+            "SLOW", f"The consumer is slow: {text}", "Fix: Send fewer messages a second, or raise --timeout."
+        )
 
     def explanation(self, known_codes: Container[str] = ()) -> str:
-        lines = [failure.text + (failure.remedy and f"\nFix: {failure.remedy}") for failure in self.failures]
+        lines = [failure.text + (failure.advice and f"\n{failure.advice}") for failure in self.failures]
         return "\n".join(
             lines
             + [

@@ -1,6 +1,5 @@
 """cluster/faults --producer, --consumer and --example: plays the scenes, each on a new cluster, and reports."""
 
-import difflib
 import os
 import shlex
 import sys
@@ -84,7 +83,7 @@ def conclude(folder: RunFolder, results: list[Result]) -> int:
     run = folder.description()
     print(f"\n{report.table(rows(results))}\n\n{report.wrapped(summary(results, run), 0)}")
     if failed := [result.scene.name for result in results if result.failures and result.outcome.faults]:
-        print(f"To repeat one scene, add: --scene {failed[0]}. Examples of each fix are in cluster/examples.")
+        print(f"To repeat one scene, add: --scene {failed[0]}. Safe programs to copy are in cluster/examples.")
     print(f"Report: {report.shown(folder.report)}")
     return 0 if has_passed(results, run) else 1
 
@@ -94,9 +93,7 @@ def run_example(arguments: Namespace, command: str) -> int:
     example = examples.EXAMPLES[arguments.example]
     hold = arguments.hold or example.hold
     # A short stall is harmless here, because the run fails if the unsafe program passes.
-    defaults = Options(
-        hold=hold, consumer_stall=hold, grace=examples.GRACE, no_duplicates=example.failure == DUPLICATED
-    )
+    defaults = Options(hold=hold, stall=hold, grace=examples.GRACE, no_duplicates=example.failure == DUPLICATED)
     results, reports = {}, []
     for kind, name in (("unsafe", example.unsafe), ("safe", example.safe)):
         path, has_spool = examples.FOLDER / name, example.spool and kind == "safe"
@@ -106,7 +103,7 @@ def run_example(arguments: Namespace, command: str) -> int:
             folder, [results[kind]] = play(with_arguments(defaults, given), [example.scene], arguments, command)
         reports.append(f"Report, {kind}: {report.shown(folder.report)}")
         print()
-    print(f"The remedy:\n{remedy(example)}\n")
+    print(f"{examples.remedy(example)}\n")
     print(report.table([(example.scene, *HEADINGS), *(result.row(kind) for kind, result in results.items())]))
     is_expected = [example.failure in failure.text for failure in results["unsafe"].failures] == [True] and not results[
         "safe"
@@ -120,11 +117,3 @@ def example_command(path: Path, directory: str) -> str:
     """The examples keep their databases in `directory`. RocketMQ's client writes its logs below HOME."""
     variables = [f"HOME={directory}", f"PYTHONPATH={os.environ.get('CLUSTER_ROCKETMQ_CLIENT', '')}"]
     return f"cd {shlex.quote(directory)} && {shlex.join(['env', *variables, sys.executable, str(path)])}"
-
-
-def remedy(example: examples.Example) -> str:
-    if example.spool:
-        return "  Run 'holdfast spool' beside the producer, and give the producer its address."
-    # The first line of each file is its docstring.
-    unsafe, safe = ((examples.FOLDER / name).read_text().splitlines()[1:] for name in (example.unsafe, example.safe))
-    return "\n".join(f"  {line}" for line in difflib.ndiff(unsafe, safe) if line[0] in "+-" and line[1:].strip())

@@ -34,7 +34,8 @@ def section(result: Result, logs: str) -> Iterator[str]:
     yield f"<h2>{result.scene.name} <span class=muted>{result.scene.description}</span></h2>"
     for failure in result.failures:
         headline, _, details = escape(failure.text).partition("\n")
-        yield f"<p class='verdict bad'><b>{headline}</b><br>{escape(failure.remedy)}</p>"
+        advice = "<br>".join(escape(failure.advice).splitlines())
+        yield f"<p class='verdict bad'><b>{headline}</b><br>{advice}</p>"
         if details:
             yield f"<pre>{details}</pre>"
     if result.verdict.sent:

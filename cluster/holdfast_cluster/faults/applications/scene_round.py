@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import shlex
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.faults.applications.contract import new_token
+from holdfast_cluster.faults.applications.contract import KAFKA, new_token
 from holdfast_cluster.faults.applications.evidence import Evidence
 from holdfast_cluster.faults.applications.options import Options
 from holdfast_cluster.faults.applications.programs import MAX_IDS, Program
@@ -33,7 +35,13 @@ if TYPE_CHECKING:
 BUILT_IN = Path(__file__).with_name("built_in.py")
 # Messages that must get through before the fault, and again after it
 PROOF_MESSAGES = 5
+# Later messages that the consumer gets, so that it can fill a batch or overtake a missing message in each partition
+LATER_MESSAGES = 30
 MAX_FAILED_STARTS = 4
+# Number of the second consumer's first start, which keeps its $ID_PREFIX unique
+SECOND_CONSUMER_START = 1001
+# Facts that are normal while the programs start, for example before the consumer has declared its queue
+START_UP_FACTS = ("refused", "unrouted", "unroutable", "deleted", "rolled_back")
 MAX_PIPE_DELAY_SECONDS = 1
 POLL_SECONDS, SEARCH_SECONDS, PROGRESS_SECONDS = 0.1, 1, 15
 
@@ -45,21 +53,26 @@ class SceneRound(Round):
         self.scene_stage = SceneStage(scene, port_offset, options.spool, cleanup)
         # A scene and its stage have only the members that the scenes' fault classes use.
         super().__init__(cast("Stage", self.scene_stage), cast(Fault, scene), seed=1)
-        self.options, self.token = options, new_token()
+        self.scene, self.options, self.token, self._cleanup = scene, options, new_token(), cleanup
         self.evidence = Evidence(self.cluster, self.token)
         self.history = History(forbids_duplicates=options.no_duplicates)
         self.victims: tuple[Node, ...] = ()
-        self.consumer = self._start("consumer", options.consumer, cleanup)
-        self.producer = self._start("producer", options.producer, cleanup)
+        self._start_up_facts: Counter[str] = Counter()
+        self._interrupted_at = 0.0
+        # All instances, and the one that faults hit and that must recover
+        self.consumers = [self._start("consumer", options.consumer)]
+        self.consumer = self.consumers[0]
+        self.producer = self._start("producer", options.producer)
 
-    def _start(self, role: str, command: str | None, cleanup: ExitStack) -> Program:
+    def _start(self, role: str, command: str | None, first_start: int = 1) -> Program:
         variables = {**os.environ, **self.scene_stage.variables(role)}
         # cluster/faults has replaced the user's PYTHONPATH by its own.
         variables["PYTHONPATH"] = (
             os.environ.get("CLUSTER_USER_PYTHONPATH", "") if command else str(REPOSITORY / "cluster")
         )
-        program = Program(role, command or shlex.join([sys.executable, str(BUILT_IN), role]), variables, self.token)
-        cleanup.callback(program.close)
+        command = command or shlex.join([sys.executable, str(BUILT_IN), role])
+        program = Program(role, command, variables, self.token, first_start)
+        self._cleanup.callback(program.close)
         return program
 
     # Interface for fault classes
@@ -91,6 +104,48 @@ class SceneRound(Round):
         if not self._poll(condition, f"the {program.role}"):
             raise blame(program, f"{problem} (--timeout {self.options.timeout:g}).")
 
+    def happens(self, condition: Callable[[], object], seconds: float) -> bool:
+        """Returns whether `condition` becomes true within `seconds`."""
+        return self._poll(condition, "the consumer", extra=seconds - self.options.timeout)
+
+    def await_shutdown(self, program: Program) -> None:
+        """Kills a program that does not exit after its SIGTERM, as Kubernetes does."""
+        if not program.exits_within(self.options.stall):
+            program.kill()
+            self.say(f"kill -9 of the {program.role}, which has not exited")
+
+    def add_consumer(self) -> Program:
+        self.consumers.append(self._start("consumer", self.options.consumer, SECOND_CONSUMER_START))
+        return self.consumers[-1]
+
+    def interrupt_consumer(self) -> None:
+        self._interrupted_at = time.monotonic()
+        self.consumer.block_output()
+
+    def remove_consumer(self, members: list[tuple[str, str]]) -> None:
+        """Kills the consumer if it still runs, and ends the sessions of its group members."""
+        self.consumer.kill()
+        self.scene_stage.expire(members)
+        self.history.interrupted += [id_ for moment, id_ in self.consumer.output.ids if moment > self._interrupted_at]
+
+    def checkpoint(self, moment: str) -> None:
+        """Notes which unfinished messages the consumer has acknowledged. This shows when it gave up a lost one."""
+        acked = self.evidence.acked(lambda: sum(map(len, self._consumed())))
+        done = self._done()
+        sent = itertools.dropwhile(lambda id_: id_ not in done, self._sent())
+        unfinished = [id_ for id_ in sent if id_ not in done]
+        parts = [id_ for id_ in unfinished if id_ in acked], [id_ for id_ in unfinished if id_ not in acked]
+        self.history.checkpoints.append((moment, *parts))
+        if self.history.protocols.get("consumer") == KAFKA and not self.evidence.has_commits():
+            self.history.facts["uncommitted"] = len(unfinished)
+        self._note_findings()
+
+    def _note_findings(self) -> None:
+        """Keeps the highest counts, because nodes forget counts and findings when they restart."""
+        history = self.history
+        history.doctor |= self.evidence.doctor()
+        history.facts = dict(Counter(history.facts) | (self.evidence.facts() - self._start_up_facts))
+
     def _poll(
         self, condition: Callable[[], object], subject: str, interval: float = POLL_SECONDS, extra: float = 0
     ) -> bool:
@@ -107,7 +162,7 @@ class SceneRound(Round):
         return True
 
     def _check_programs(self) -> None:
-        for program in (self.producer, self.consumer):
+        for program in (self.producer, *self.consumers):
             if program.error:
                 raise ClusterError(f"The suite cannot run the {program.role}: {program.error}")
             if program.output.is_full:
@@ -120,11 +175,12 @@ class SceneRound(Round):
 
     def play(self) -> Outcome:
         self.outcome.began = time.monotonic()
-        findings: dict[str, str] = {}
         try:
             self._warm_up()
-            # Nodes forget their findings when they restart.
-            findings = self.evidence.doctor()
+            self.history.protocols = self.evidence.protocols()
+            facts = self.evidence.facts()
+            self._start_up_facts = Counter({name: facts[name] for name in START_UP_FACTS})
+            self._note_findings()
             self.fault.inject(self)
             self.heal()
             self._recover()
@@ -134,9 +190,12 @@ class SceneRound(Round):
         except (ClusterError, OSError) as error:
             self.outcome.fail(error)
         if self.cluster.leader():
-            findings |= self.evidence.doctor()
+            self._note_findings()
         self._end_fault()
-        self.history.doctor = findings
+        lost = {id_ for ids in judge(self.history).losses.values() for id_ in ids}
+        for program in (self.producer, *self.consumers):
+            if line := program.output.mention(lost):
+                self.history.mentions[program.role] = line
         self.outcome.histories = {"application": vars(self.history)}
         return finish(self.outcome, self.stage)
 
@@ -193,13 +252,21 @@ class SceneRound(Round):
     def _sent(self, since: float = 0) -> list[str]:
         return [id_ for moment, id_ in self.producer.output.ids[:] if moment > since]
 
+    def _consumed(self) -> tuple[list[tuple[float, str]], list[tuple[float, str]]]:
+        """The processed and the skipped ids of all consumers, in the order of time."""
+        outputs = [consumer.output for consumer in self.consumers]
+        return (
+            sorted(line for output in outputs for line in output.ids[:]),
+            sorted(line for output in outputs for line in output.skipped[:]),
+        )
+
     def _done(self) -> set[str]:
-        return {id_ for _, id_ in self.consumer.output.ids + self.consumer.output.skipped}
+        return {id_ for _, id_ in self._consumed()[0]}
 
     def _observe(self) -> set[str]:
         """Updates the history, and returns all arrived ids. The log is read last, so it has all processed ids."""
-        history, output = self.history, self.consumer.output
-        history.processed, history.skipped = output.ids[:], output.skipped[:]
+        history = self.history
+        history.processed, history.skipped = self._consumed()
         history.later, history.observed_at = self._sent()[len(history.sent) :], time.monotonic()
         history.stored = sorted(self.evidence.stored())
         return {*history.stored, *(id_ for _, id_ in history.processed + history.skipped)}
@@ -242,6 +309,7 @@ class SceneRound(Round):
         is_settled = self._poll(
             has_producer_settled, "messages that have not reached the log", SEARCH_SECONDS, self.options.grace
         )
+        self._poll(self._is_consumer_past_fault, "the consumer to catch up", SEARCH_SECONDS)
         self.producer.stop(self.options.grace if missing else 0)
         is_released = not missing or self._poll(
             lambda: not self.scene_stage.spooled() + self.evidence.withheld("delayed"),
@@ -252,11 +320,16 @@ class SceneRound(Round):
         history.is_producer_settled = is_settled and is_released
         self._await_consumer()
 
+    def _is_consumer_past_fault(self) -> bool:
+        self._observe()
+        later = self._done().intersection(self.history.later)
+        return len(later) >= LATER_MESSAGES or not judge(self.history).awaits_consumer
+
     def _await_consumer(self) -> None:
         history, progress = self.history, Quiet(self.options.grace)
 
         def has_settled() -> bool:
-            unacked, history.backlogs = self.evidence.backlogs()
+            unacked, history.backlogs = self.evidence.backlogs(self._sent(), self._done())
             acked = set(history.stored) - unacked
             self._observe()
             history.unacked = [id_ for id_ in history.stored if id_ not in acked]
@@ -271,8 +344,9 @@ class SceneRound(Round):
     def keep_logs(self, folder: Path) -> None:
         folder.mkdir()
         self.scene_stage.keep_logs(folder)
-        for program in (self.producer, self.consumer):
-            (folder / f"{program.role}.log").write_bytes(program.output.tail)
+        (folder / "producer.log").write_bytes(self.producer.output.tail)
+        tails = (consumer.output.tail for consumer in self.consumers)
+        (folder / "consumer.log").write_bytes(b"[the second consumer]\n".join(tails))
 
 
 class Quiet:

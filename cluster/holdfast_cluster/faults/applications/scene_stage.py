@@ -1,16 +1,20 @@
 """The cluster of one scene. It runs on loopback, and needs no root."""
 
+import json
 import shutil
 import subprocess
-from contextlib import ExitStack
+from collections.abc import Iterable
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
+from holdfast_cluster import wire
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.faults.applications.contract import QUEUE, TOPIC
+from holdfast_cluster.faults.applications.contract import PROTOCOLS, QUEUE, TOPIC
 from holdfast_cluster.faults.applications.scenes import PRODUCER, Scene
 from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.placed import PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.keys import keyed_environment
 from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.ports import Ports, on_free_ports
@@ -23,7 +27,7 @@ LOG_SETTINGS = ("--segment-bytes", str(8 << 20))
 SERVE_SETTINGS = (*LOG_SETTINGS, "--max-request-bytes", str(8 << 20))
 # Distance from a protocol's port to the producer's own listener, which takes the unused port for TLS
 LISTENER_OFFSET = 10
-PROTOCOLS = ("kafka", "amqp", "rocketmq")
+LEAVE_GROUP = 13
 
 
 class SceneNetwork(ProxyNetwork):
@@ -75,10 +79,7 @@ class SceneStage:
 
         self.network, self.cluster = on_free_ports(port_offset, start)
         cleanup.callback(self.cluster.delete)
-        command = [str(self.cluster.binary), "topic", "create", TOPIC, "--bootstrap", self.cluster.bootstrap]
-        done = subprocess.run(command, capture_output=True, text=True, env=self.cluster.environment())
-        if done.returncode != 0:
-            raise ClusterError(f"creating topic '{TOPIC}' failed: {done.stderr}")
+        self.run("topic", "create", TOPIC, "--partitions", str(scene.partitions), "--bootstrap", self.cluster.bootstrap)
         self.spool: Spool | None = None
         if has_spool:
             target = self.variables(PRODUCER)
@@ -86,6 +87,25 @@ class SceneStage:
             self.spool.options += self.spool.rocketmq_options()
             cleanup.callback(self.spool.kill)
             self.spool.start()
+
+    def run(self, *words: str) -> None:
+        command = [str(self.cluster.binary), *words]
+        done = subprocess.run(command, capture_output=True, text=True, env=keyed_environment(self.cluster))
+        if done.returncode != 0:
+            raise ClusterError(f"'holdfast {' '.join(words[:2])}' failed: {done.stderr}")
+
+    def require_all_copies(self) -> None:
+        """Makes the topic and all queues refuse writes while a node is down."""
+        self.run("topic", "configure", TOPIC, f"min.insync.replicas={NODES}", "--bootstrap", self.cluster.bootstrap)
+        policy = json.dumps({"min-insync-replicas": NODES})
+        self.run("policy", "set", "all-copies", ".*", policy, "--apply-to", "queues", "--admin", self.cluster.admin)
+
+    def expire(self, members: Iterable[tuple[str, str]]) -> None:
+        """Removes dead members from their Kafka groups, as their session timeout would do up to 45 s later."""
+        for group, member in members:
+            # After a failure, the session timeout applies.
+            with suppress(OSError, wire.WireError), wire.Connection(self.leader().kafka_port) as connection:
+                connection.ask(LEAVE_GROUP, 0, wire.string(group) + wire.string(member))
 
     def leader(self) -> Node:
         return wait_until(self.cluster.leader, SECONDS, "a leader")

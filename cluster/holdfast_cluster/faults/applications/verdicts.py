@@ -6,6 +6,8 @@ from itertools import pairwise
 
 NOT_STORED, NOT_PROCESSED, UNPLACED = "never reached the log", "stored, but never processed", "at an unknown place"
 SKIPPED, DUPLICATED = "skipped as a duplicate, but never processed", "processed more than once"
+# Moments of the checkpoints
+WORKING, JOINED, SHUT_DOWN = "working", "joined", "shut down"
 
 
 @dataclass
@@ -16,6 +18,8 @@ class History:
     sent: list[tuple[float, str]] = field(default_factory=list)
     processed: list[tuple[float, str]] = field(default_factory=list)
     skipped: list[tuple[float, str]] = field(default_factory=list)
+    # Ids that a consumer printed just before the suite stopped it. Their work may have been rolled back.
+    interrupted: list[str] = field(default_factory=list)
     # Ids that were sent after the recovery. They are not judged, but can overtake others.
     later: list[str] = field(default_factory=list)
     observed_at: float = 0
@@ -29,6 +33,14 @@ class History:
     forbids_duplicates: bool = False
     # Findings of `holdfast doctor`, by code
     doctor: dict[str, str] = field(default_factory=dict)
+    # The remaining fields only choose the advice. Protocol of each role, if it has used exactly one:
+    protocols: dict[str, str] = field(default_factory=dict)
+    # Counts that the cluster has reported, by the names in `advice.FACTS`
+    facts: dict[str, int] = field(default_factory=dict)
+    # (moment, acked ids, unacked ids) of the unfinished messages at each step of a fault in the consumer
+    checkpoints: list[tuple[str, list[str], list[str]]] = field(default_factory=list)
+    # A line of each role's log that names a lost id
+    mentions: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -86,6 +98,7 @@ def judge(history: History) -> Verdict:
         else:
             place, is_lost = NOT_STORED, history.is_producer_settled and index < last_stored
         (losses.setdefault(place, []) if is_lost else pending).append(id_)
+    copies = Counter(id_ for _, id_ in history.processed) - Counter(history.interrupted)
     times = [*done.values(), history.observed_at] if pending else list(done.values())
     return Verdict(
         sent=len(sent),
@@ -94,6 +107,6 @@ def judge(history: History) -> Verdict:
         losses=losses,
         pending=pending,
         awaits_consumer=any(id_ in stored or not can_place for id_ in pending),
-        duplicated=[id_ for id_, count in Counter(id_ for _, id_ in history.processed).items() if count > 1],
+        duplicated=[id_ for id_, count in copies.items() if count > 1],
         pause=max((later - earlier for earlier, later in pairwise(times)), default=None),
     )
