@@ -48,7 +48,7 @@ def advise(place, protocol, *checkpoints, scene="ack-lost", doctor=(), **facts):
         (advise(NOT_STORED, AMQP, unrouted=2, temporary=1), advice.TEMPORARY_QUEUE),
         (advise(NOT_STORED, AMQP, temporary=1), advice.UNACKNOWLEDGED),
         (advise(NOT_STORED, ROCKETMQ, rolled_back=2), advice.ROLLED_BACK),
-        (advise(SKIPPED, AMQP, (WORKING, UNACKED)), advice.SEEN_TOO_EARLY),
+        (advise(SKIPPED, AMQP, (WORKING, UNACKED)), advice.FALSE_DUPLICATE),
         (advise(UNPLACED, KAFKA), advice.UNKNOWN_PLACE),
         (advise(NOT_PROCESSED, AMQP, (WORKING, UNACKED), purged=2), advice.DROPS["purged"]),
         (advise(NOT_PROCESSED, AMQP, (WORKING, ACKED), auto_acked=9), advice.AUTO_ACK),
@@ -76,6 +76,7 @@ def test_advice_has_no_terms_of_another_protocol(protocol):
     texts += [
         advise(NOT_PROCESSED, protocol, (moment, ids)) for moment in advice.EARLY_ACKS for ids in (ACKED, UNACKED)
     ]
+    texts += [advise(SKIPPED, protocol)]
     texts += [advice.on_stuck(History(protocols={"consumer": protocol}, facts={"dead": dead}), 4) for dead in (0, 1)]
     used = {name for name, terms in OWN_TERMS.items() if re.search(rf"\b({terms})", " ".join(texts), re.IGNORECASE)}
     assert used == {protocol} - {""}

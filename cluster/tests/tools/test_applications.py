@@ -119,9 +119,8 @@ ACK_IN_FINALLY = """\
     try:
         os.write(1, body + b"\\n")
     finally:
-        channel.basic_ack(delivery.delivery_tag)
-        if os.sys.exc_info()[0]:
-            connection.close()"""
+        channel.basic_ack(delivery.delivery_tag)"""
+KAFKA_LOOP = "".join((FOLDER / "kafka/commit_after.py").read_text().partition("while True:")[1:])
 DROP_BATCH_AT_SHUTDOWN = """\
 while not stop:
     if batch := consumer.consume(100, 0.2):
@@ -129,18 +128,16 @@ while not stop:
             if not stop:
                 print(record.value().decode())
         consumer.commit(asynchronous=False)
-consumer.close()
-while False:"""
+consumer.close()"""
 COMMIT_ON_REVOKE = """\
 from concurrent.futures import ThreadPoolExecutor
 pool = ThreadPoolExecutor(1)
 def on_revoke(consumer, partitions):
-    consumer.commit(asynchronous=False)
+    consumer.commit()
 consumer.subscribe([os.environ["TOPIC"]], on_revoke=on_revoke)
 while True:
     for record in consumer.consume(100, 0.2):
-        pool.submit(print, record.value().decode())
-while False:"""
+        pool.submit(print, record.value().decode())"""
 PUBLISH = (
     '    channel.basic_publish("", os.environ["QUEUE"], job, pika.BasicProperties(delivery_mode=2), mandatory=True)'
 )
@@ -153,18 +150,18 @@ BUGS = {
     ),
     "batch dropped at shutdown": (
         "consumer-deployed",
-        example("kafka/commit_after.py", "import os", FINISH_ON_SIGTERM, "while True:", DROP_BATCH_AT_SHUTDOWN),
+        example("kafka/commit_after.py", "import os", FINISH_ON_SIGTERM, KAFKA_LOOP, DROP_BATCH_AT_SHUTDOWN),
         "while it shut down",
     ),
     "commit on revoke": (
         "rebalance",
-        example("kafka/commit_after.py", "while True:", COMMIT_ON_REVOKE),
+        example("kafka/commit_after.py", KAFKA_LOOP, COMMIT_ON_REVOKE),
         "after the second consumer had started",
     ),
     "seen before the work": (
         "consumer-killed",
         example("rabbitmq/idempotent.py", "        print(", "    print("),
-        "as seen before it printed them",
+        "took a redelivery for a duplicate",
     ),
     "redelivery skipped": (
         "consumer-killed",

@@ -120,9 +120,13 @@ DROPS = {
 
 # The consumer
 
-SEEN_TOO_EARLY = Advice(
-    "The consumer recorded these ids as seen before it printed them, so it skipped their redelivery.",
-    "Record an id after its work, or in the same transaction. If you already do, print the id before that commit.",
+RECORD_AFTER_WORK = (
+    "Skip an id only if it was recorded after its work, or in the same transaction. "
+    "If yours are, print the id before that commit."
+)
+FALSE_DUPLICATE = Advice(
+    "The consumer took a redelivery for a duplicate, although the work on the first delivery had not finished.",
+    {AMQP: f"The redelivered flag does not mean that the work was done. {RECORD_AFTER_WORK}", "": RECORD_AFTER_WORK},
 )
 AUTO_ACK = Advice(
     "The consumer uses auto-ack, so a message leaves the queue before its work starts.",
@@ -130,7 +134,7 @@ AUTO_ACK = Advice(
 )
 ACK_AFTER_WORK = {
     KAFKA: "Commit an offset only when the work on all earlier records of its partition has succeeded. "
-    "Auto-commit, and a commit without offsets, also cover records that are only fetched or handed to a thread.",
+    "Avoid auto-commit and commits without offsets, which also cover records that are only fetched.",
     AMQP: "Ack a message only when its work has succeeded. With multiple=true, an ack covers all earlier ones too.",
     ROCKETMQ: "Report success, or ack, only when the work has succeeded, also if another thread does it.",
     "": "Acknowledge a message only when its work has succeeded.",
@@ -188,7 +192,7 @@ UNKNOWN_PLACE = Advice(
 def on_loss(place: str, lost: list[str], history: History, scene: str) -> str:
     role, extra = "producer" if place == NOT_STORED else "consumer", ""
     if place == SKIPPED:
-        advice = SEEN_TOO_EARLY
+        advice = FALSE_DUPLICATE
     elif history.facts.get("temporary") and (history.facts.get("deleted") or history.facts.get("unrouted")):
         advice = TEMPORARY_QUEUE
     elif place == NOT_STORED:

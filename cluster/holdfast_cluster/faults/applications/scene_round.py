@@ -178,6 +178,9 @@ class SceneRound(Round):
         try:
             self._warm_up()
             self.history.protocols = self.evidence.protocols()
+            if self.options.spool:
+                # The cluster sees the spool's protocol, which need not be the producer's.
+                self.history.protocols.pop("producer", None)
             facts = self.evidence.facts()
             self._start_up_facts = Counter({name: facts[name] for name in START_UP_FACTS})
             self._note_findings()
