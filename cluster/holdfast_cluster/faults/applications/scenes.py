@@ -139,6 +139,8 @@ def deploy_consumer(round_: SceneRound) -> None:
             consumer.unblock_output()
             round_.say("its work continues")
         round_.await_shutdown(consumer)
+        # The cluster counts the last acks a moment after the consumer has sent them.
+        time.sleep(REACTION_SECONDS)
         round_.checkpoint(SHUT_DOWN)
         round_.remove_consumer(round_.evidence.members())
         if not is_waiting:
