@@ -77,9 +77,17 @@ def test_advice_has_no_terms_of_another_protocol(protocol):
         advise(NOT_PROCESSED, protocol, (moment, ids)) for moment in advice.EARLY_ACKS for ids in (ACKED, UNACKED)
     ]
     texts += [advise(SKIPPED, protocol)]
-    texts += [advice.on_stuck(History(protocols={"consumer": protocol}, facts={"dead": dead}), 4) for dead in (0, 1)]
+    for facts in ({}, {"dead": 1}):
+        texts += [
+            advice.on_backlog(History(protocols={"consumer": protocol}, facts=facts, is_consumer_settled=True), 4)
+        ]
     used = {name for name, terms in OWN_TERMS.items() if re.search(rf"\b({terms})", " ".join(texts), re.IGNORECASE)}
     assert used == {protocol} - {""}
+
+
+def test_a_consumer_that_keeps_crashing_is_not_told_to_slow_the_producer_down():
+    once, often = (advice.on_backlog(History(facts={"exits": exits}), 1) for exits in (1, 9))
+    assert "Send fewer" in once and "Send fewer" not in often and "exited 9 times" in often
 
 
 def test_an_unknown_cause_is_admitted_with_the_observations():

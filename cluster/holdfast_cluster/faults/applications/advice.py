@@ -33,7 +33,9 @@ FACTS = {
     "extra_groups": "consumer groups beyond the first",
     "uncommitted": "unfinished records while no offset was committed",
     "skipped": "records skipped by a group's start position",
+    "exits": "exits of the consumer after the fault",
 }
+CRASH_LOOP_EXITS = 4
 SPOOL = (
     "A producer that cannot wait can send through a spool (--spool), which loses its backlog if its own disk is lost."
 )
@@ -177,9 +179,10 @@ PASSED_OVER = Advice(
     },
     is_certain=False,
 )
+FIND_SKIP = "Look for a path that skips the work and goes on, such as a caught error, a filter or a dropped buffer."
 UNEXPLAINED = Advice(
     "The consumer acknowledged or passed these messages without printing their ids. The suite cannot tell why.",
-    "Look for a path that skips the work and goes on, such as a caught error, a filter or a dropped buffer.",
+    {KAFKA: f"{FIND_SKIP} Check that each committed offset comes from its own partition.", "": FIND_SKIP},
     is_certain=False,
 )
 UNKNOWN_PLACE = Advice(
@@ -242,7 +245,12 @@ def consumer_cause(lost_ids: list[str], history: History) -> Advice:
     return UNEXPLAINED
 
 
-def on_stuck(history: History, partitions: int) -> str:
+def on_backlog(history: History, partitions: int) -> str:
+    """Advice for a consumer that is slow or stuck."""
+    if (exits := history.facts.get("exits", 0)) >= CRASH_LOOP_EXITS:
+        return f"Cause: The consumer exited {exits} times after the fault.\nFix: Look for the error in its log."
+    if not history.is_consumer_settled:
+        return "Fix: Send fewer messages a second, or raise --timeout."
     if history.facts.get("dead"):
         return (
             "Cause: The consumer gave up on messages, and they became dead letters.\n"

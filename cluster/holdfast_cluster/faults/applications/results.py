@@ -61,10 +61,9 @@ class Result:
             )
         if history.backlogs:
             text += f" Backlog: {', '.join(history.backlogs)}."
-        if history.is_consumer_settled:
-            return Failure("STUCK", f"The consumer is stuck: {text}", advice.on_stuck(history, self.scene.partitions))
+        state = "stuck" if history.is_consumer_settled else "slow"
         return Failure(
-            "SLOW", f"The consumer is slow: {text}", "Fix: Send fewer messages a second, or raise --timeout."
+            state.upper(), f"The consumer is {state}: {text}", advice.on_backlog(history, self.scene.partitions)
         )
 
     def explanation(self, known_codes: Container[str] = ()) -> str:

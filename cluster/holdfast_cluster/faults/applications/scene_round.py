@@ -186,8 +186,10 @@ class SceneRound(Round):
             self._note_findings()
             self.fault.inject(self)
             self.heal()
+            exits = self.consumer.exits
             self._recover()
             self._settle()
+            self.history.facts["exits"] = self.consumer.exits - exits
             self._check_programs()
             self._check_unique_ids()
         except (ClusterError, OSError) as error:
