@@ -14,6 +14,7 @@ struct FillAheadTests {
     private let disk: SystemDisk
     private let file: DiskFile
     private let open: OpenFile
+    private static let chunkSize: UInt64 = 1 << 20
     private var ahead = ZeroFiller()
     private var now = Instant(sinceStart: .nanoseconds(1 << 40))
 
@@ -22,6 +23,7 @@ struct FillAheadTests {
         file = try disk.open("segment", .createNew)
         open = try disk.openFile(file, "test")
         try disk.preallocate(file, size: Self.size)
+        ahead.chunkPages = (Self.chunkSize / Self.page)...(Self.chunkSize / Self.page)
     }
 
     /// Appends `count` pieces of `pages` pages each, one every `microseconds`. Returns the new end of the log.
@@ -52,16 +54,28 @@ struct FillAheadTests {
 
     @Test mutating func slowAppendsFindWrittenBlocks() throws {
         let end = try append(1, pages: 1, at: 0, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
+        #expect(firstUnwritten(from: 0) == end + Self.chunkSize)
         // The next zeros are written only when these are used up.
-        let last = try append(Int(ZeroFiller.chunkSize / Self.page) - 1, pages: 1, at: end, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
+        let last = try append(Int(Self.chunkSize / Self.page) - 1, pages: 1, at: end, every: 1000)
+        #expect(firstUnwritten(from: 0) == end + Self.chunkSize)
         let behind = try append(1, pages: 1, at: last, every: 1000)
-        #expect(firstUnwritten(from: 0) == behind + ZeroFiller.chunkSize)
+        #expect(firstUnwritten(from: 0) == behind + Self.chunkSize)
+    }
+
+    @Test mutating func anAppendWaitsForFewZerosAndTheirNumberVaries() throws {
+        ahead = ZeroFiller()
+        var end: UInt64 = 0
+        var sizes: Set<UInt64> = []
+        for _ in 0..<12 {
+            let appended = try append(1, pages: 1, at: end, every: 1_000_000)
+            end = firstUnwritten(from: 0)
+            sizes.insert(end - appended)
+        }
+        #expect(sizes.count > 1 && sizes.allSatisfy { (1...256 << 10).contains($0) })
     }
 
     @Test mutating func aLogThatGrowsFastIsWrittenOnce() throws {
-        let first = try append(1, pages: 1, at: 0, every: 1000) + ZeroFiller.chunkSize
+        let first = try append(1, pages: 1, at: 0, every: 1000) + Self.chunkSize
         let end = try append(300, pages: 2, at: Self.page, every: 100)
         #expect(end > first && firstUnwritten(from: 0) == end)
     }
@@ -75,7 +89,7 @@ struct FillAheadTests {
     @Test mutating func blocksThatWereOnlyReadAreFilled() throws {
         _ = try disk.read(file, offset: 0, count: Int(Self.size))
         let end = try append(1, pages: 1, at: 0, every: 1000)
-        #expect(firstUnwritten(from: 0) == end + ZeroFiller.chunkSize)
+        #expect(firstUnwritten(from: 0) == end + Self.chunkSize)
     }
 
     @Test(arguments: [false, true]) mutating func writtenBlocksAreNotFilled(isSynced: Bool) throws {

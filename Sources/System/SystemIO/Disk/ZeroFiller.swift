@@ -6,13 +6,20 @@ import HoldfastPorts
 ///
 /// On ext4, the first write to a preallocated block also changes metadata, which makes the sync 1.5 times as slow. If
 /// the log grows fast, no zeros are written, because they would double the amount of data.
+///
+/// The append that triggers the zeros waits for them, so they are few. Their number varies, so that the nodes write
+/// theirs at different times, and a majority commits without the node that is waiting.
 struct ZeroFiller {
-    /// Maximum bytes of zeros to write at a time. While the log grows fast, this is also the distance between checks.
-    static let chunkSize: UInt64 = 1 << 20
+    private static let page: UInt64 = 4096
+    /// While the log grows fast, the distance between checks, in bytes.
+    private static let checkDistance: UInt64 = 1 << 20
     /// Zeros are written ahead only after an append of at most this many bytes.
     static let maximumAppendSize: UInt64 = 16 << 10
     /// If the log grows by at least this number of bytes per millisecond, no zeros are written.
     static let maximumGrowthRate: UInt64 = 16 << 10
+
+    /// Range of the number of pages of zeros to write at a time.
+    var chunkPages: ClosedRange<UInt64> = 32...48
 
     private var file: DiskFile?
     /// End of the last append to `file`.
@@ -42,6 +49,7 @@ struct ZeroFiller {
         let isSlow = growth / milliseconds < Self.maximumGrowthRate
         growth = 0
         lastCheckTime = now
-        nextCheckOffset = isSlow ? try open.fill(from: newEnd, count: Self.chunkSize) : newEnd + Self.chunkSize
+        let count = Self.page * .random(in: chunkPages)
+        nextCheckOffset = isSlow ? try open.fill(from: newEnd, count: count) : newEnd + Self.checkDistance
     }
 }
