@@ -127,6 +127,20 @@ def free_ports(offset: int) -> Ports:
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
 
 
+def reserve(ports: Ports) -> socket.socket:
+    """Keeps other callers off the block until the result is closed, even while its nodes are down.
+
+    Raises PortInUse if the block is reserved. Like a port, an abstract socket belongs to its network namespace.
+    """
+    claim = socket.socket(socket.AF_UNIX)
+    try:
+        claim.bind(f"\0holdfast-ports-{ports.offset}")
+    except OSError as error:
+        claim.close()
+        raise PortInUse(f"another run has the ports from offset {ports.offset} on") from error
+    return claim
+
+
 def on_free_ports(offset: int, start: Callable[[Ports], T]) -> T:
     """Calls `start` with `free_ports(offset)`, and returns its result.
 

@@ -17,6 +17,7 @@ from holdfast_cluster.faults.applications.reaper import descendants
 from holdfast_cluster.faults.applications.scenes import SCENES
 from holdfast_cluster.nodes import start_time
 from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.ports import free_ports, on_free_ports, reserve
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
@@ -53,6 +54,34 @@ def example(name, *edits):
 def test_auto_ack_loses_messages_and_manual_ack_does_not():
     output = faults(0, "--example", "rabbitmq-ack", "--hold", "0.1")
     assert "lost: stored, but never processed" in output and "holdfast doctor: auto-ack" in output
+
+
+def test_a_producer_that_forgets_confirms_when_it_reconnects_loses_messages():
+    source = """
+import itertools, os, time, pika
+numbers, confirms = itertools.count(), True
+while True:
+    try:
+        channel = pika.BlockingConnection(pika.URLParameters(os.environ["AMQP_URL"])).channel()
+        channel.queue_declare(os.environ["QUEUE"], durable=True)
+        if confirms:
+            confirms = channel.confirm_delivery()
+        for number in numbers:
+            channel.basic_publish("", os.environ["QUEUE"], id_ := os.environ["ID_PREFIX"] + str(number))
+            print(id_, flush=True)
+            time.sleep(0.1)
+    except pika.exceptions.AMQPError:
+        time.sleep(0.1)
+"""
+    program = shlex.join([sys.executable, "-c", source])
+    output = faults(1, "--producer", program, "--scene", "ack-lost", "--hold", "1", "--grace", "2")
+    assert "lost: never reached the log" in output and "Cause: The producer publishes without confirms" in output
+
+
+def test_a_run_keeps_its_ports_while_its_nodes_are_down():
+    ports = free_ports(next_offset())
+    with reserve(ports), on_free_ports(ports.offset, reserve) as second:
+        assert not second.getsockname().endswith(b"-%d" % ports.offset)
 
 
 @pytest.mark.long

@@ -88,7 +88,8 @@ extension AdminHandler {
         var advice = loss.kind.description.advice
         switch loss.subject {
         case .queue:
-            advice += " 'holdfast queue describe' shows its message counts. If this is intended, mute the queue."
+            advice +=
+                " 'holdfast queue describe' shows its message counts. If this is intended, use 'holdfast alarm mute'."
         case .group(let name):
             advice += " \(loss.kind == .skipped ? rereadAdvice(for: name) : "")"
             advice += "'holdfast group status' shows its message counts."

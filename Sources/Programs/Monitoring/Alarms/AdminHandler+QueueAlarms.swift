@@ -79,7 +79,7 @@ extension Alarm {
             text: "The \(subject.label) has dropped \(drops.count == 1 ? "1 message" : "\(drops.count) messages"), "
                 + "because \(cause).",
             advice: "Correct the routing key, or \(remedy). With the mandatory flag, the publisher gets such messages "
-                + "back. If they may be lost, mute the exchange.")
+                + "back. If they may be lost, use 'holdfast alarm mute'.")
     }
 
     /// A client for a sentence, such as "client 'billing' (shop at 10.0.0.7)".

@@ -206,7 +206,7 @@ package final class Doctor: AdminHandler {
             Finding(
                 code: .queueDrops, subject: subject,
                 text: "The \(subject.label) \(cause), and no dead-letter queue gets them.",
-                fix: remedy + " If its messages may be lost, mute the queue.",
+                fix: remedy + " If its messages may be lost, use 'holdfast alarm mute'.",
                 lost: queue.losses.droppedCount - (queue.losses.dropped[.purged] ?? 0) - queue.losses.intended)
         ]
     }

@@ -137,7 +137,8 @@ AUTO_ACK = Advice(
 ACK_AFTER_WORK = {
     KAFKA: "Commit an offset only when the work on all earlier records of its partition has succeeded. "
     "Avoid auto-commit and commits without offsets, which also cover records that are only fetched.",
-    AMQP: "Ack a message only when its work has succeeded. With multiple=true, an ack covers all earlier ones too.",
+    AMQP: "Ack a message only when its work has succeeded. With multiple=true, an ack covers all earlier ones too. "
+    "A framework may also ack a task that has failed, or whose process has died, unless you tell it not to.",
     ROCKETMQ: "Report success, or ack, only when the work has succeeded, also if another thread does it.",
     "": "Acknowledge a message only when its work has succeeded.",
 }

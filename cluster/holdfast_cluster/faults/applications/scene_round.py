@@ -114,6 +114,15 @@ class SceneRound(Round):
             program.kill()
             self.say(f"kill -9 of the {program.role}, which has not exited")
 
+    def reconnect_producer(self, links: list[tuple[str, str]]) -> None:
+        self.proxy.reset(links)
+        self.say("the producer's connections are reset")
+        goal = len(self.producer.output.ids) + PROOF_MESSAGES
+        self.wait(lambda: len(self.producer.output.ids) > goal, "The producer did not reconnect", self.producer)
+        # The old channel's confirms say nothing about the new one.
+        self.history.facts.pop("confirming", None)
+        self._note_findings()
+
     def add_consumer(self) -> Program:
         self.consumers.append(self._start("consumer", self.options.consumer, SECOND_CONSUMER_START))
         return self.consumers[-1]

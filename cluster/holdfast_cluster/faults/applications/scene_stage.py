@@ -17,7 +17,7 @@ from holdfast_cluster.faults.proxied import ProxyNetwork
 from holdfast_cluster.keys import keyed_environment
 from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import require_binary
-from holdfast_cluster.ports import Ports, on_free_ports
+from holdfast_cluster.ports import Ports, on_free_ports, reserve
 from holdfast_cluster.spools import Spool
 from holdfast_cluster.waiting import wait_until
 
@@ -65,6 +65,7 @@ class SceneStage:
         self.number = 0
 
         def start(ports: Ports) -> tuple[SceneNetwork, Cluster]:
+            cleanup.enter_context(reserve(ports))
             network = SceneNetwork(scene.proxied, ports)
             cleanup.callback(network.close)
             return network, ephemeral_cluster(

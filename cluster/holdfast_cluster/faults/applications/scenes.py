@@ -68,7 +68,9 @@ def deploy_producer(round_: SceneRound) -> None:
 
 
 def lose_ack(round_: SceneRound) -> None:
+    """The fault hits the producer's second connection, because a reconnect can forget settings such as confirms."""
     producer = round_.producer
+    round_.reconnect_producer(REQUESTS)
     cuts.cut(round_, "the producer's messages arrive, but their acks do not", REPLIES)
     count = len(producer.output.ids)
     # A producer that asks for no acks gets no reply that the proxy could hold back.
@@ -85,7 +87,7 @@ def refuse_writes(round_: SceneRound) -> None:
     """The producer's connection stays healthy, so only the result of each send tells it of the failure."""
     round_.scene_stage.require_all_copies()
     round_.followers()[-1].kill()
-    round_.injected("a follower is killed while writes need all three nodes")
+    round_.injected("writes are refused: they need all three nodes, and a follower is killed")
     time.sleep(min(round_.options.hold, REFUSAL_SECONDS))
 
 
