@@ -1,8 +1,9 @@
 // The baseline: the least that three replicas on this machine can cost. It has no threads, and parses nothing.
-// Usage: baseline DIRECTORY ack|bulk MILLISECONDS
+// Usage: baseline DIRECTORY ack|disk|bulk MILLISECONDS
 //
 //   ack    A client, a leader and two followers are four processes on loopback. The client has 1 KB in flight. Each
 //          node writes it directly to a prepared file, and syncs. The leader answers after itself and one follower.
+//   disk   One process writes and syncs these records, without a network.
 //   bulk   Three processes each write to a prepared file, and sync after each MiB.
 #define _GNU_SOURCE
 #include "common.h"
@@ -18,6 +19,7 @@ enum { MOST_SAMPLES = 1 << 20 };
 struct link { int caller, node; };
 
 static uint8_t buffer[BULK_BYTES] __attribute__((aligned(BLOCK_BYTES)));
+static uint64_t samples[MOST_SAMPLES];
 
 static void write_at(int file, size_t count, uint64_t position) {
     if (pwrite(file, buffer, count, (off_t)(position % FILE_BYTES)) != (ssize_t)count) {
@@ -112,8 +114,24 @@ __attribute__((noreturn)) static void lead(int client, int first, int second, in
     exit(0);
 }
 
+static void print_samples(size_t count) {
+    printf("{\"records\": %zu, \"median_us\": %.1f, \"p99_us\": %.1f, \"p999_us\": %.1f}\n", count,
+           percentile_microseconds(samples, count, 0.5), percentile_microseconds(samples, count, 0.99),
+           percentile_microseconds(samples, count, 0.999));
+}
+
+static void measure_disk(const char *directory, uint64_t nanoseconds) {
+    int file = prepare_file(directory, O_DIRECT);
+    size_t count = 0;
+    for (uint64_t sent = now_nanoseconds(), end = sent + nanoseconds; sent < end && count < MOST_SAMPLES; count++) {
+        store_record(file, count);
+        samples[count] = now_nanoseconds() - sent;
+        sent += samples[count];
+    }
+    print_samples(count);
+}
+
 static void measure_acks(const char *directory, uint64_t nanoseconds) {
-    static uint64_t samples[MOST_SAMPLES];
     struct link links[NODES];
     for (int node = 0; node < NODES; node++) links[node] = open_link();
     for (int node = 0; node < NODES; node++) {
@@ -131,8 +149,7 @@ static void measure_acks(const char *directory, uint64_t nanoseconds) {
     }
     shutdown(links[0].caller, SHUT_WR);
     wait_for_processes();
-    double median = percentile_microseconds(samples, count, 0.5), p99 = percentile_microseconds(samples, count, 0.99);
-    printf("{\"records\": %zu, \"median_us\": %.1f, \"p99_us\": %.1f}\n", count, median, p99);
+    print_samples(count);
 }
 
 /// The rate is that of one file, which is the rate of a producer with three replicas.
@@ -151,9 +168,13 @@ static void measure_bulk(const char *directory, uint64_t nanoseconds) {
 }
 
 int main(int count, char **words) {
-    int is_bulk = count == 4 && !strcmp(words[2], "bulk");
-    if (count != 4 || (!is_bulk && strcmp(words[2], "ack"))) fail("usage: baseline DIRECTORY ack|bulk MILLISECONDS");
+    const char *kinds[] = {"ack", "disk", "bulk"};
+    void (*measures[])(const char *, uint64_t) = {measure_acks, measure_disk, measure_bulk};
     memset(buffer, 'x', sizeof buffer);
-    (is_bulk ? measure_bulk : measure_acks)(words[1], number_argument("MILLISECONDS", words[3]) * 1000000);
-    return 0;
+    for (size_t i = 0; count == 4 && i < sizeof kinds / sizeof *kinds; i++) {
+        if (strcmp(words[2], kinds[i])) continue;
+        measures[i](words[1], number_argument("MILLISECONDS", words[3]) * 1000000);
+        return 0;
+    }
+    fail("usage: baseline DIRECTORY ack|disk|bulk MILLISECONDS");
 }

@@ -15,6 +15,8 @@ def measure_latency(bench: Bench) -> None:
             bench.record("latency", "kafka-load", *target, 1024, f"count={bench.scaled(20000, 2000)}")
             ours, baseline = bench.raw["latency"][-1], bench.measure_baseline("ack", bench.scaled(3000, 700))
             ours["times_baseline"] = ours["median_us"] / baseline["median_us"]
+            if not bench.arguments.beside:
+                bench.measure_baseline("disk", bench.scaled(3000, 700))
 
 
 def report_latency(bench: Bench) -> None:
@@ -29,6 +31,9 @@ def report_latency(bench: Bench) -> None:
         ratio,
     )
     bench.row("    99th percentile", f"{seen['p99_us']:.0f} µs", "", None, f"{baseline['p99_us']:.0f} µs")
+    for kind, label in (("ack", "    99.9th percentile"), ("disk", "    the same; baseline: one sync of the disk")):
+        runs = zip(bench.raw["latency"], bench.raw[f"baseline-{kind}"])
+        bench.row_of_pairs(label, [(ours["p999_us"], theirs["p999_us"]) for ours, theirs in runs], "µs")
 
 
 def measure_throughput(bench: Bench) -> None:

@@ -179,7 +179,7 @@ class Bench:
         return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
 
     def measure_baseline(self, kind: str, milliseconds: int) -> dict[str, Any]:
-        """Runs baseline.c, which has the kinds `ack` and `bulk`. Returns its result."""
+        """Runs baseline.c, which has the kinds `ack`, `disk` and `bulk`. Returns its result."""
         self.keep(f"baseline-{kind}", self.run("baseline", default_root(), kind, milliseconds))
         return self.raw[f"baseline-{kind}"][-1]
 

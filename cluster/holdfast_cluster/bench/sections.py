@@ -140,6 +140,7 @@ SECTIONS = {
         beside=(
             Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),
             Figure("    times the baseline", "latency", "times_baseline", more_is_better=False),
+            Figure("    99.9th percentile, µs", "latency", "p999_us", more_is_better=False),
         ),
         authentication=True,
     ),

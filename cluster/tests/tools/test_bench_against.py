@@ -141,5 +141,6 @@ def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench
 @pytest.mark.slow
 def test_the_baseline_ends_all_its_processes_and_leaves_no_file(bench, scratch):
     assert bench.run("baseline", scratch, "ack", 10)["records"] > 0
+    assert bench.run("baseline", scratch, "disk", 10)["p999_us"] > 0
     assert bench.run("baseline", scratch, "bulk", 10)["mb_per_s"] > 0
     assert not list(scratch.iterdir())

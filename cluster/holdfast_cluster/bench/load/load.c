@@ -246,9 +246,11 @@ int main(int count, char **words) {
     if (!phase.sampled) fail("the time was too short for one message");
     double median = percentile_microseconds(samples, phase.sampled, 0.5);
     double p99 = percentile_microseconds(samples, phase.sampled, 0.99);
+    double p999 = percentile_microseconds(samples, phase.sampled, 0.999);
     printf("{\"records\": %zu, \"seconds\": %.3f, \"records_per_s\": %.0f, \"median_us\": %.1f, \"p99_us\": %.1f, "
-           "\"worst_us\": %.1f, \"missed\": %zu, \"sent\": %zu, \"sent_bytes\": %zu, \"busy_percent\": %.2f}\n",
-           records, seconds, (double)records / seconds, median, p99, (double)samples[phase.sampled - 1] / 1000.0,
+           "\"p999_us\": %.1f, \"worst_us\": %.1f, \"missed\": %zu, \"sent\": %zu, \"sent_bytes\": %zu, "
+           "\"busy_percent\": %.2f}\n",
+           records, seconds, (double)records / seconds, median, p99, p999, (double)samples[phase.sampled - 1] / 1000.0,
            (size_t)phase.sampled - records, sent, sent * request.count, busy_percent);
     if (pauses) wait_for_caller();
     return 0;
