@@ -8,6 +8,8 @@ id in their first request. AMQP and RocketMQ clients have a listener for each si
 import asyncio
 import json
 import os
+import select
+import selectors
 import struct
 import sys
 import time
@@ -16,7 +18,8 @@ from random import Random
 from typing import Any
 
 CHUNK = 64 << 10
-QUEUED_CHUNKS = 64
+# Most bytes that wait in one direction of a link. With a delay of 20 ms, this allows 200 MB/s.
+QUEUED_BYTES = 4 << 20
 LONGEST_FRAME = 80 << 20
 # Seconds to wait for a second frame to swap with
 SWAP_PATIENCE = 0.05
@@ -63,6 +66,28 @@ class Rules:
             await self.changed.wait()
 
 
+class Backlog:
+    """The chunks that wait in one direction of a link, each with the time at which it is due."""
+
+    def __init__(self) -> None:
+        self.chunks = asyncio.Queue[tuple[float, bytes]]()
+        self.size = 0
+        self.shrunk = asyncio.Event()
+
+    async def put(self, due: float, chunk: bytes) -> None:
+        while self.size >= QUEUED_BYTES:
+            self.shrunk.clear()
+            await self.shrunk.wait()
+        self.size += len(chunk)
+        self.chunks.put_nowait((due, chunk))
+
+    async def get(self) -> tuple[float, bytes]:
+        due, chunk = await self.chunks.get()
+        self.size -= len(chunk)
+        self.shrunk.set()
+        return due, chunk
+
+
 class Link:
     """One connection: two sockets and a pump in each direction."""
 
@@ -105,7 +130,7 @@ class Link:
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, pair: str, first: bytes) -> None:
         """Forwards one direction. Bytes wait in a queue until their delay has passed, so that their order stays."""
-        queue = asyncio.Queue(QUEUED_CHUNKS)
+        queue = Backlog()
         sender = asyncio.ensure_future(self._send(queue, writer, pair))
         try:
             frames = Frames(reader, first, pair)
@@ -114,8 +139,8 @@ class Link:
                 if not chunks:
                     break
                 for chunk in chunks:
-                    await queue.put((time.monotonic() + self.rules.delay(pair), chunk))
-            await queue.put((0, b""))
+                    await queue.put(time.monotonic() + self.rules.delay(pair), chunk)
+            await queue.put(0, b"")
             await sender
         except OSError:
             # This side has closed. `carry` then closes the other one.
@@ -123,7 +148,7 @@ class Link:
         finally:
             sender.cancel()
 
-    async def _send(self, queue: asyncio.Queue[tuple[float, bytes]], writer: asyncio.StreamWriter, pair: str) -> None:
+    async def _send(self, queue: Backlog, writer: asyncio.StreamWriter, pair: str) -> None:
         while True:
             due, chunk = await queue.get()
             if not chunk:
@@ -294,6 +319,16 @@ def client_place(request: bytes) -> str:
     return request[14 : 14 + max(length, 0)].decode(errors="replace") or "?"
 
 
+class PreciseSelector(selectors.EpollSelector):
+    """Waits with select(2), because epoll_wait(2) would round each delay up to a whole millisecond."""
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if timeout:
+            select.select([self], [], [], timeout)
+            timeout = 0
+        return super().select(timeout)
+
+
 async def main() -> None:
     proxy = Proxy()
     orders = asyncio.StreamReader()
@@ -305,4 +340,4 @@ async def main() -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    asyncio.SelectorEventLoop(PreciseSelector()).run_until_complete(main())
