@@ -185,7 +185,7 @@ class Campaign:
             kind = storage.ForgetfulStorage if stage == "forgetful" else storage.RebootingStorage
             return kind(storage.build_forgetful(default_root() / "faults-build"))
         if stage == "volatile":
-            program = storage.build_forgetful(default_root() / "faults-build", storage.VOLATILE_DISK)
+            program = storage.build_forgetful(default_root() / "faults-build", storage.BLOCK_DEVICE)
             return storage.VolatileStorage(program)
         return storage.PlainStorage()
 

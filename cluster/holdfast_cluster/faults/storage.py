@@ -16,7 +16,7 @@ from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.waiting import wait_until
 
 FORGETFUL = Path(__file__).with_name("forgetful.c")
-VOLATILE_DISK = Path(__file__).with_name("volatile_disk.c")
+BLOCK_DEVICE = Path(__file__).with_name("block_device.c")
 SMALL_MEGABYTES = 256
 SYNC_MILLISECONDS = 3
 
@@ -236,7 +236,7 @@ class RebootingStorage(ForgetfulStorage):
 
 
 class VolatileStorage(RebootingStorage):
-    """A small ext4 for each node, on a block device that loses unflushed writes. See volatile_disk.c.
+    """A small ext4 for each node, on a block device that loses unflushed writes. See block_device.c.
 
     Only all nodes can lose power together, because each node's mount namespace also holds the other file systems.
     """
