@@ -9,10 +9,10 @@ import os
 import struct
 import subprocess
 import time
-from pathlib import Path
 
 from holdfast_cluster import remoting
 from holdfast_cluster.bench.context import Bench, note
+from holdfast_cluster.bench.threads import thread_nanoseconds
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
@@ -202,5 +202,4 @@ def report_dev(bench: Bench) -> None:
 
 
 def processor_nanoseconds(node: Node) -> int:
-    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is often too coarse."""
-    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
+    return thread_nanoseconds(node.pid).total()

@@ -7,12 +7,12 @@ import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
 from typing import Any
 
 from holdfast_cluster.bench.context import TOPIC, Bench
 from holdfast_cluster.bench.mixed import metric
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS, declare_queue
+from holdfast_cluster.bench.threads import LOOP, thread_nanoseconds
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import default_root
@@ -98,8 +98,7 @@ def read_profile(lines: Iterable[str]) -> tuple[int, Counter[str]]:
 
 
 def loop_nanoseconds(node):
-    """Processor time of the node's event loop, which runs in its first thread."""
-    return int(Path(f"/proc/{node.pid}/task/{node.pid}/schedstat").read_text().split()[0])
+    return thread_nanoseconds(node.pid)[LOOP]
 
 
 def turns_and_entries(node):

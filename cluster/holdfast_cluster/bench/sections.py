@@ -74,7 +74,7 @@ from holdfast_cluster.bench.rocketmq import (
 from holdfast_cluster.bench.share_groups import measure_share_groups, report_share_groups
 from holdfast_cluster.bench.slowed_disks import measure_shards, report_shards
 from holdfast_cluster.bench.tiering import measure_tiering, report_tiering
-from holdfast_cluster.bench.tls import measure_tls, report_tls
+from holdfast_cluster.bench.tls import measure_threads, measure_tls, report_threads, report_tls
 from holdfast_cluster.bench.web_ui import measure_web_ui, report_web_ui
 
 # Disk space in GB for one node besides its records: the active segment, the spare one, snapshots and index files.
@@ -261,6 +261,12 @@ SECTIONS = {
                 for name in ("producer", "consumer", "leader")
             ),
         ),
+    ),
+    "threads": Section(
+        measure_threads,
+        report_threads,
+        "processor time by thread for bulk writes with 0, 1 and 10 consumers, with and without TLS",
+        lambda arguments: stored(one_run(arguments, 0.65) + 0.1),
     ),
     "ack-levels": Section(
         measure_ack_levels,

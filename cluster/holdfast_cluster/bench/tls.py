@@ -1,11 +1,15 @@
-"""Section tls of cluster/bench: the processor time that TLS adds, beside the time of the cipher alone."""
+"""Sections tls and threads of cluster/bench: the processor time that TLS adds, and the threads that spend it."""
 
+import itertools
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.neighbours import leader_of
+from holdfast_cluster.bench.threads import LOOP, divided, report_by_thread, thread_nanoseconds, timed_threads
 from holdfast_cluster.certificates import SSL, encrypted_node, make_certificates, make_node_certificates, secure_options
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.wire import create_topic
@@ -14,20 +18,32 @@ TOPIC = "bench-tls"
 # OpenSSL prefers this cipher, in librdkafka and between nodes.
 CIPHER = "aes-256-gcm"
 # Threads that write the log and its indexes. TLS does not change their work, and their time varies by more than it.
-DISK_THREADS = ("log-writer\n", "disk-jobs\n", "file-deleter\n")
+DISK_THREADS = ("log-writer", "disk-jobs", "file-deleter")
 # Each case, the case without TLS to compare with, and how often the node encrypts or decrypts each byte.
 CASES = {"producer": ("leader", 1), "consumer": ("reading", 1), "leader": ("leader", 2), "follower": ("follower", 1)}
+# Links and numbers of consumers in the section threads
+LINKS, CONSUMERS = ("plain", "TLS"), (0, 1, 10)
+# Records of 1 KB in a round of that section. They fit into a node's cache, so a consumer that lags reads no file.
+ROUND_RECORDS = 50_000
+
+
+@contextmanager
+def certificates():
+    """Yields a temporary folder with the certificates for clients. Its folder `nodes` has those for peers."""
+    with tempfile.TemporaryDirectory() as name:
+        make_certificates(Path(name))
+        make_node_certificates(Path(name) / "nodes", 3)
+        yield Path(name)
+
+
+def tls_client(bench: Bench, folder):
+    """Address and settings with which librdkafka uses TLS."""
+    settings = "security.protocol=ssl", f"ssl.ca.location={folder}/ca.crt", "ssl.endpoint.identification.algorithm=none"
+    return f"127.0.0.1:{bench.ports[0] + SSL}", settings
 
 
 def network_seconds(node):
-    return (
-        sum(
-            int((task / "schedstat").read_text().split()[0])
-            for task in Path(f"/proc/{node.pid}/task").iterdir()
-            if (task / "comm").read_text() not in DISK_THREADS
-        )
-        / 1e9
-    )
+    return sum(used for name, used in thread_nanoseconds(node.pid).items() if name not in DISK_THREADS) / 1e9
 
 
 def cipher_milliseconds():
@@ -55,12 +71,7 @@ def time_clients(bench: Bench, folder, node_type):
         bench.run("producer", cluster.bootstrap, TOPIC, 100_000, 1024)
         seen = dict(zip(("leader", "follower"), timed(bench, "producer", cluster.bootstrap, 1024)))
         if node_type is Node:
-            address = f"127.0.0.1:{bench.ports[0] + SSL}"
-            settings = (
-                "security.protocol=ssl",
-                f"ssl.ca.location={folder}/ca.crt",
-                "ssl.endpoint.identification.algorithm=none",
-            )
+            address, settings = tls_client(bench, folder)
             seen["producer"] = timed(bench, "producer", address, 1024, *settings)[0]
             seen["reading"] = timed(bench, "consumer", cluster.bootstrap)[0]
             seen["consumer"] = timed(bench, "consumer", address, *settings)[0]
@@ -68,10 +79,7 @@ def time_clients(bench: Bench, folder, node_type):
 
 
 def measure_tls(bench: Bench) -> None:
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        make_certificates(folder)
-        make_node_certificates(folder / "nodes", 3)
+    with certificates() as folder:
         for _ in range(bench.arguments.runs):
             plain, cipher = time_clients(bench, folder, Node), cipher_milliseconds()
             seen = plain | time_clients(bench, folder, encrypted_node(folder / "nodes"))
@@ -103,3 +111,55 @@ def report_tls(bench: Bench) -> None:
         )
         rate = seen["mb_per_s"]
         bench.row("    rate", f"{rate:.0f} MB/s", "", None, f"{plain:.0f} MB/s", rate / plain)
+
+
+def time_threads(bench: Bench, address, settings, consumers):
+    """One producer writes while `consumers` read all its records. Returns s/GB of written bytes by thread."""
+    topics = [f"{TOPIC}-{consumers}-{number}" for number in range(bench.scaled(4, 1))]
+    for topic in topics:
+        create_topic(bench.ports, topic, 1)
+    nodes = leader_of(bench.cluster), bench.followers()[0]
+    with timed_threads(nodes) as used, ThreadPoolExecutor(max(CONSUMERS)) as pool:
+        for topic in topics:
+            arguments = address, topic, ROUND_RECORDS
+            reads = [pool.submit(bench.run, "consumer", *arguments, *settings) for _ in range(consumers)]
+            bench.run("producer", *arguments, 1024, *settings)
+            for read in reads:
+                read.result()
+    leader, follower = (divided(own, len(topics) * ROUND_RECORDS * 1024) for own in used)
+    return {
+        "times_follower": leader[LOOP] / follower[LOOP],
+        "loop_share": leader[LOOP] / sum(leader.values()),
+        "leader": leader,
+        "follower": follower,
+    }
+
+
+def measure_threads(bench: Bench) -> None:
+    with certificates() as folder:
+        options = {"serve_options": secure_options(folder, needs_client=False), "tolerates_stalls": True}
+        for link in LINKS * bench.arguments.runs:
+            with bench.new_cluster(node_type=encrypted_node(folder / "nodes") if link == "TLS" else Node, **options):
+                address, settings = tls_client(bench, folder) if link == "TLS" else (bench.cluster.bootstrap, ())
+                create_topic(bench.ports, TOPIC, 1)
+                # Fill the nodes' caches first, or their growth would count for the first case.
+                bench.run("producer", address, TOPIC, 100_000, 1024, *settings)
+                for consumers in CONSUMERS:
+                    bench.keep(f"threads-{link}-{consumers}", time_threads(bench, address, settings, consumers))
+
+
+def report_threads(bench: Bench) -> None:
+    for link, consumers in itertools.product(LINKS, CONSUMERS):
+        seen = bench.median(f"threads-{link}-{consumers}", "times_follower")
+        ratio, share = seen["times_follower"], seen["loop_share"]
+        has_target = (link, consumers) == ("TLS", 10)
+        bench.row(
+            f"{link}, {consumers} consumer{'s' * (consumers != 1)}: the leader's loop; baseline: a follower's",
+            f"{seen['leader'][LOOP]:.2f} s/GB",
+            *(("≤ 2 ×", ratio <= 2) if has_target else ("", None)),
+            f"{seen['follower'][LOOP]:.2f} s/GB",
+            ratio,
+        )
+        if has_target:
+            bench.row("    its share of the leader's processor time", f"{share:.0%}", "< 50%", share < 0.5)
+        report_by_thread(bench, seen["leader"], "s/GB")

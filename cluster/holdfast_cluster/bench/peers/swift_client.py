@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from holdfast_cluster.bench.context import Bench, note
+from holdfast_cluster.bench.threads import thread_nanoseconds
 from holdfast_cluster.errors import ClusterError
 
 SIZES = {1024: "1 KB", 100: "100 bytes"}
@@ -20,11 +21,8 @@ IDEMPOTENT, CHECKED = (
 
 def processor_milliseconds(pid):
     """Processor time so far of the client's thread, and of all threads. Swift's pool has a timer of its own."""
-    used = [
-        ((task / "comm").read_text(), int((task / "schedstat").read_text().split()[0]) / 1e6)
-        for task in Path(f"/proc/{pid}/task").iterdir()
-    ]
-    return [dict(used)["holdfast-client\n"], sum(milliseconds for _, milliseconds in used)]
+    used = thread_nanoseconds(pid)
+    return [used["holdfast-client"] / 1e6, used.total() / 1e6]
 
 
 def resident_megabytes(pid):
