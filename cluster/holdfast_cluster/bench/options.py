@@ -45,22 +45,7 @@ def chosen_sections(parser, parsed):
     return [name for name in possible if name in names]
 
 
-def parse(arguments: Sequence[str]) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="cluster/bench",
-        allow_abbrev=False,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Measures a new three-node cluster and its baseline. CLUSTER_HOLDFAST may name a built program."
-        "\nSections:"
-        + listed(PLAIN)
-        + "\nSections with --against (all but the first two need rabbitmq or nothing):"
-        + listed(AGAINST),
-    )
-    parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
-    parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, comma-separated (default all)")
-    parser.add_argument(
-        "--runs", type=at_least_one, help="runs per figure; the median is reported (default 3, quick 1)"
-    )
+def add_modes(parser):
     other = parser.add_mutually_exclusive_group()
     other.add_argument(
         "--beside",
@@ -73,15 +58,13 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         type=parse_brokers,
         metavar="BROKER,…",
         help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must "
-        "already be running; the others are installed into .build/ and started",
-    )
-    other.add_argument(
-        "--readme",
-        action="store_true",
-        help="compare with rabbitmq, nats-sync and nats under three loads, and print README's table as Markdown",
+        "already be running; the others are started for each run",
     )
     other.add_argument(
         "--link-order", action="store_true", help="rewrite the list of functions that the linker stores side by side"
+    )
+    parser.add_argument(
+        "--readme", action="store_true", help="with --against: run the section loads, and print README's speed table"
     )
     parser.add_argument(
         "--authentication",
@@ -89,10 +72,18 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         help="turn authorization on; the clients log in as a user with access rules. Also with "
         "--beside. Only in the sections " + ", ".join(AUTHENTICATED),
     )
+
+
+def add_sizes(parser):
+    parser.add_argument(
+        "--warm-up-seconds",
+        type=positive,
+        help="time for which Kafka and RocketMQ get load before each run (default 60, quick 1)",
+    )
     parser.add_argument(
         "--load-seconds",
         type=positive,
-        help="time for each load of the sections loads and curve (default 3, with --readme 1.5, quick 0.3)",
+        help="time for each load of the sections loads and curve (default 3, quick 0.3)",
     )
     parser.add_argument(
         "--producers", type=at_least_one, default=4, help="connections of the section curve (default 4)"
@@ -132,6 +123,26 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument(
         "--entries", type=whole, help="log entries of the section long-log (default 20000000, quick 1000000)"
     )
+
+
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="cluster/bench",
+        allow_abbrev=False,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        description="Measures a new three-node cluster and its baseline. CLUSTER_HOLDFAST may name a built program."
+        "\nSections:"
+        + listed(PLAIN)
+        + "\nSections with --against (all but the first two need rabbitmq or nothing):"
+        + listed(AGAINST),
+    )
+    parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
+    parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, comma-separated (default all)")
+    parser.add_argument(
+        "--runs", type=at_least_one, help="runs per figure; the median is reported (default 3, quick 1)"
+    )
+    add_modes(parser)
+    add_sizes(parser)
     parser.add_argument("--port-offset", type=whole, default=3000, help="first port offset to try (default 3000)")
     parser.add_argument(
         "--keep",
@@ -139,14 +150,15 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         help="keep the data and logs of each section's last cluster in .cluster/bench-SECTION.run",
     )
     parsed = parser.parse_args(arguments)
-    if parsed.readme and (parsed.sections or parsed.authentication):
-        parser.error("--readme cannot be used with --sections or --authentication")
+    if parsed.readme and (parsed.sections or not parsed.against):
+        parser.error("--readme needs --against, and cannot be used with --sections")
     if parsed.readme:
-        parsed.against, parsed.sections = parse_brokers("rabbitmq,nats-sync,nats"), "loads"
+        parsed.sections = "loads"
     parsed.sections = chosen_sections(parser, parsed)
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
-    parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 1.5 if parsed.readme else 3)
+    parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
+    parsed.warm_up_seconds = parsed.warm_up_seconds or (1 if parsed.quick else 60)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)

@@ -473,7 +473,7 @@ SECTIONS = {
         measure_loads,
         None,
         "the same loads for each broker: one in flight, 200 connections, 1,000 in flight, batches, consumers",
-        lambda arguments: stored(0.8 * arguments.load_seconds),
+        lambda arguments: stored(0.9 * arguments.load_seconds),
         against=True,
     ),
     "curve": Section(

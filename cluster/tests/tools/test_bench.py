@@ -3,6 +3,8 @@
 import subprocess
 import sys
 from contextlib import nullcontext
+from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,6 +13,7 @@ from holdfast_cluster.bench.comparison import compare
 from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.leader_cost import read_profile
 from holdfast_cluster.bench.options import parse
+from holdfast_cluster.bench.peers import loads
 from holdfast_cluster.bench.peers.brokers import Broker
 from holdfast_cluster.bench.sections import AGAINST, PLAIN, SECTIONS, needed_gigabytes
 from holdfast_cluster.builds import LINK_ORDER
@@ -38,7 +41,10 @@ def test_sections_are_chosen_by_name():
 @pytest.mark.parametrize(
     "arguments, problem",
     (
-        (["--sections", "a"], "there is no section 'a'; the sections without --against are: latency, throughput"),
+        (
+            ["--sections", "a"],
+            "there is no section 'a'; the sections without --against are: latency, throughput",
+        ),
         (["--sections", "backlog"], "backlog cannot run without --against"),
         (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
         (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
@@ -48,7 +54,7 @@ def test_sections_are_chosen_by_name():
             "mixed cannot run with --authentication; the sections with --authentication are: latency",
         ),
         (["--authentication", "--against", "nothing"], "--authentication cannot be used with --against"),
-        (["--readme", "--sections", "latency"], "--readme cannot be used with --sections"),
+        (["--readme"], "--readme needs --against"),
     ),
 )
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):
@@ -95,19 +101,35 @@ def test_a_profile_counts_the_costs_of_a_called_function_once():
     assert read_profile(line + "\n" for line in lines) == (37, {"send": 2})
 
 
-def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys, monkeypatch):
-    before, bench = (REPOSITORY / "README.md").read_text(), Bench(parse(["--readme"]))
-    # Each broker runs a warm-up and three loads in each of three runs.
-    figures = (run * broker for run in (9000, 1001, 500) for broker in range(1, 6) for _ in range(4))
-    monkeypatch.setattr(bench, "run", lambda *_: dict.fromkeys(("median_us", "p99_us", "records_per_s"), next(figures)))
-    monkeypatch.setattr(Broker, "running", lambda *_: nullcontext(lambda _: ("127.0.0.1", 1)))
-    monkeypatch.setattr("os.sync", lambda: None)
+def test_the_speed_table_has_medians_marks_losses_and_stays_out_of_readme(capsys, monkeypatch):
+    before = (REPOSITORY / "README.md").read_text()
+    bench = Bench(parse(["--readme", "--against", "kafka=a:1,kafka-sync=a:1,rabbitmq,nats"]))
+    figures = (run * broker for run in (9000, 1001, 500) for broker in (3, 6, 1, 4, 5, 3))
+
+    def all_loads(_, broker, __):
+        result = dict.fromkeys((key for *_, key in readme.ROWS), next(figures))
+        return [("one", result), *[("consumer", result)] * (broker.protocol == "kafka")]
+
+    monkeypatch.setattr(loads, "all_loads", all_loads)
+    monkeypatch.setattr(loads, "warm_up", lambda *_: None)
+    monkeypatch.setattr(Broker, "running", lambda *_: nullcontext())
     readme.print_speed_table(bench)
     table = capsys.readouterr().out
-    assert "| Load | Holdfast, Kafka port | Holdfast, AMQP port | RabbitMQ, quorum queue | NATS, always" in table
-    assert "| yes | yes | yes | yes | no |" in table
-    assert table.count("| 1,000 | 2,000 | 3,000 | 4,000 | 5,000 |") == 4
+    assert "| Load | Holdfast, Kafka port | Holdfast, AMQP port | Kafka | Kafka, flush.messages=1 | RabbitMQ" in table
+    assert "| yes | yes | no | yes | yes | no |" in table
+    assert table.count("latency, µs | 3,000 | 6,010 | **1,000** | 4,000 | **5,000** | 3,000 |") == 2
+    assert "| One consumer, MB/s | 3,000 |  | 1,000 | **4,000** |  |  |" in table
     assert (REPOSITORY / "README.md").read_text() == before
+
+
+def test_only_a_broker_on_the_jvm_is_warmed_up_until_the_time_is_over(monkeypatch):
+    bench, programs = Bench(parse(["--against", "kafka=a:1", "--warm-up-seconds", "3"])), []
+    monkeypatch.setattr(bench, "run", lambda program, *_: programs.append(program))
+    monkeypatch.setattr(loads, "time", SimpleNamespace(monotonic=count().__next__))
+    monkeypatch.setattr("os.sync", lambda: None)
+    for broker in bench.arguments.against:
+        loads.warm_up(bench, broker, lambda _: ("127.0.0.1", 1))
+    assert programs == ["kafka-load"] * 2 + ["kafka-load", "kafka-load", "producer", "consumer"] * 2
 
 
 @pytest.mark.optimised

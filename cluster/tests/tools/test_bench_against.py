@@ -44,6 +44,16 @@ def test_a_wrong_broker_is_refused(value, capsys):
     assert "argument --against" in capsys.readouterr().err
 
 
+def test_a_folder_of_kafka_must_have_its_script_and_gives_the_version(tmp_path):
+    for path in (tmp_path / "libs" / "kafka_2.13-4.3.1.jar", tmp_path / "bin" / "kafka-server-start.sh"):
+        with pytest.raises(SystemExit):
+            parse(["--against", f"kafka={tmp_path}"])
+        path.parent.mkdir()
+        path.touch()
+    broker = parse_brokers(f"kafka-sync={tmp_path}")[-1]
+    assert (broker.title, broker.folder, broker.address) == ("Kafka 4.3.1, flush.messages=1", tmp_path, "")
+
+
 def test_a_curve_has_the_rates_that_most_runs_reached():
     runs = [dict.fromkeys(RATES[:count], {"median_us": 1000 * count, "p99_us": 9000}) for count in (1, 2, 3)]
     assert curve_points(runs) == {1000: (2, 9), 2000: (3, 9)}

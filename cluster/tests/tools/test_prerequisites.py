@@ -72,7 +72,7 @@ def machine(scratch):
         ("demo --release", "release"),
         ("faults", "development"),
         ("faults --release", "release"),
-        ("bench --readme", "release"),
+        ("bench --readme --against rabbitmq,nats", "release"),
     ],
 )
 @pytest.mark.slow

@@ -11,9 +11,11 @@ import struct
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.bench.context import Bench
+from holdfast_cluster.bench.peers.kafka import KafkaCluster, kafka_version
 from holdfast_cluster.bench.peers.nats import NatsCluster
 from holdfast_cluster.bench.peers.rabbitmq import rabbitmq_cluster
 from holdfast_cluster.errors import ClusterError
@@ -24,7 +26,7 @@ DELETE_TOPICS = 20
 # Requests of RocketMQ
 CREATE_TOPIC, CLUSTER_INFO, DELETE_IN_BROKER, DELETE_IN_NAME_SERVER = 17, 106, 215, 216
 PROTOCOLS = {"kafka": "Kafka", "amqp": "AMQP", "rocketmq": "RocketMQ"}
-CHOICES = "rabbitmq, nats, nats-sync, kafka=HOST:PORT, kafka-sync=HOST:PORT, rocketmq=HOST:PORT"
+CHOICES = "rabbitmq, nats, nats-sync, kafka=FOLDER, kafka=HOST:PORT, the same with kafka-sync=, rocketmq=HOST:PORT"
 
 
 @dataclass
@@ -36,6 +38,10 @@ class Broker:
     # HOST:PORT of a broker that runs already.
     address: str = ""
     version: str = ""
+    # Folder of a distribution that the benchmark starts.
+    folder: Path | None = None
+    # Whether it runs on the JVM, and so reaches its speed only after a long warm-up.
+    runs_on_jvm = False
 
     @property
     def title(self):
@@ -115,9 +121,12 @@ def connect(module, address):
 
 
 class Kafka(Broker):
-    """A running Kafka. Its topics have one partition with three replicas."""
+    """A new cluster from `folder`, or the one at `address`. Its topics have one partition with three replicas."""
+
+    runs_on_jvm = True
 
     def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
+        self.bootstrap = self.address or self.form(bench, cleanup)
         settings = {"min.insync.replicas": "2", **({"flush.messages": "1"} if self.syncs else {})}
         layout = struct.pack(">ihii", 1, 3, 0, len(settings)) + b"".join(
             wire.string(key) + wire.string(value) for key, value in settings.items()
@@ -125,18 +134,28 @@ class Kafka(Broker):
 
         def create(name):
             self.change(wire.CREATE_TOPICS, "creating", name, layout + struct.pack(">ib", 20_000, 0))
-            cleanup.callback(self.change, DELETE_TOPICS, "deleting", name, struct.pack(">i", 20_000))
+            if self.address:
+                cleanup.callback(self.change, DELETE_TOPICS, "deleting", name, struct.pack(">i", 20_000))
             return resolve(wait_until(lambda: self.leader(name), 30, f"a leader of the topic {name}"))
 
         return create
 
+    def form(self, bench: Bench, cleanup: ExitStack) -> str:
+        """Starts a new cluster. Returns the address of a node once it knows all three brokers."""
+        cluster = KafkaCluster(bench.arguments.port_offset, self.folder)
+        cleanup.callback(bench.discard, cluster)
+        cluster.form()
+        with connect(wire, cluster.leader().bootstrap) as link:
+            wait_until(lambda: len(link.metadata([])["addresses"]) == 3, 60, "Kafka to have three brokers")
+        return cluster.leader().bootstrap
+
     def metadata(self, topics):
-        with connect(wire, self.address) as link:
+        with connect(wire, self.bootstrap) as link:
             return link.metadata(topics)
 
     def change(self, key, verb, name, rest):
         seen = self.metadata([])
-        with connect(wire, seen["addresses"].get(seen["controller"], self.address)) as link:
+        with connect(wire, seen["addresses"].get(seen["controller"], self.bootstrap)) as link:
             reader = link.ask(key, 2, struct.pack(">i", 1) + wire.string(name) + rest)
         reader.take("ii")
         reader.string()
@@ -156,6 +175,8 @@ class Kafka(Broker):
 
 class RocketMQ(Broker):
     """A running RocketMQ; `address` is its name server. Its topics have one partition, on the first master."""
+
+    runs_on_jvm = True
 
     def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         # RocketMQ writes numeric keys without quotes.
@@ -203,18 +224,25 @@ PEERS = {
 }
 
 
+def parse_peer(word: str) -> Broker:
+    name, sign, place = word.partition("=")
+    if name + sign in PEERS:
+        kind, *values = PEERS[name + sign]
+        address = re.fullmatch(r"[\w.-]+:(\d+)", place)
+        if not sign or (address and 0 < int(address[1]) < 65536):
+            return kind(*values, place)
+        if kind is Kafka and place and (version := kafka_version(folder := Path(place).expanduser())):
+            return Kafka(*values, version=version, folder=folder)
+    raise argparse.ArgumentTypeError(f"{word!r} is not one of {CHOICES}; FOLDER is an unpacked Kafka 4")
+
+
 def parse_brokers(text: str) -> list[Broker]:
     """The brokers for a value of --against: first the ports of Holdfast that are needed, then the others."""
     if text == "nothing":
         return list(map(holdfast, PROTOCOLS))
     peers = {}
-    for word in text.split(","):
-        match = re.fullmatch(r"([a-z-]+=?)((?<==)[\w.-]+:(\d+)|(?<!=))", word)
-        if not match or match[1] not in PEERS or not 0 < int(match[3] or 1) < 65536:
-            raise argparse.ArgumentTypeError(f"{word!r} is not one of {CHOICES}")
-        if match[1] in peers:
-            raise argparse.ArgumentTypeError(f"{match[1]} is named twice")
-        kind, *values = PEERS[match[1]]
-        peers[match[1]] = kind(*values, match[2])
+    for peer in map(parse_peer, text.split(",")):
+        if peers.setdefault(peer.name, peer) is not peer:
+            raise argparse.ArgumentTypeError(f"{peer.name} is named twice")
     needed = [peer.counterpart for peer in peers.values()]
     return [*(ours for ours in map(holdfast, PROTOCOLS) if ours in needed), *peers.values()]

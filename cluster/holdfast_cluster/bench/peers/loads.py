@@ -4,13 +4,17 @@ import math
 import os
 import secrets
 import statistics
+import time
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from holdfast_cluster.bench.context import Bench, note
-from holdfast_cluster.bench.peers.brokers import Holdfast
+from holdfast_cluster.bench.peers.brokers import Holdfast, Kafka
 from holdfast_cluster.bench.peers.picture import SYNC_WORDS, Curve, draw
 from holdfast_cluster.paths import default_root
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection
 
 # Arguments of load.c, by series
 LOADS = {
@@ -29,6 +33,10 @@ ROWS = (
     ("librdkafka producer, 1 KB: MB/s", "producer-1024", "mb_per_s"),
     ("librdkafka producer, 100 bytes: records/s", "producer-100", "records_per_s"),
     ("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),
+    ("ten such consumers together: MB/s", "consumers", "mb_per_s"),
+    ("1 KB, one in flight beside that producer: median, µs", "beside", "median_us"),
+    ("    99th percentile, µs", "beside", "p99_us"),
+    ("    the producer meanwhile: MB/s", "beside", "bulk_mb_per_s"),
     ("queue consumer, 100 bytes, an ack for each: messages/s", "queue-consumer", "per_s"),
 )
 RATES = [1000 << step for step in range(8)]
@@ -71,9 +79,22 @@ def in_turn(bench: Bench, measure):
         for broker in bench.arguments.against:
             note(f"  run {run + 1} of {bench.arguments.runs}: {broker.name}")
             with broker.running(bench) as create:
-                load(bench, broker, new_topic(create), 100, "connections=16")  # Warms the broker up.
+                warm_up(bench, broker, create)
                 results.setdefault(broker.name, []).append(measure(bench, broker, create))
     return results
+
+
+def warm_up(bench: Bench, broker, create):
+    """Gives a broker one load. A broker on the JVM gets each kind of load again and again, for --warm-up-seconds."""
+    end, target = time.monotonic() + bench.arguments.warm_up_seconds, new_topic(create)
+    load(bench, broker, target, 100, "connections=16")
+    while broker.runs_on_jvm and time.monotonic() < end:
+        for series in ("one", "connections"):
+            load(bench, broker, target, *LOADS[series])
+        if broker.protocol == "kafka":
+            host, port, name = target
+            bench.run("producer", f"{host}:{port}", name, 30_000, 1024)
+            bench.run("consumer", f"{host}:{port}", name, 30_000)
 
 
 def load(bench: Bench, broker, target, *options):
@@ -103,14 +124,19 @@ def add_table(bench: Bench, rows):
     ]
 
 
-def measure_loads(bench: Bench) -> None:
-    seen = in_turn(
+def run_loads(bench: Bench):
+    """Returns a list for each broker's name, with the results of each run by series."""
+    return in_turn(
         bench,
         lambda bench, broker, create: {
             series: bench.keep(f"{broker.name}, {series}", result)
             for series, result in all_loads(bench, broker, create)
         },
     )
+
+
+def measure_loads(bench: Bench) -> None:
+    seen = run_loads(bench)
     add_table(
         bench,
         [
@@ -130,6 +156,9 @@ def measure_loads(bench: Bench) -> None:
 def all_loads(bench: Bench, broker, create):
     """Yields series and result of each load that the broker's protocol allows."""
     for series, options in LOADS.items():
+        # Kafka serves one request of a connection at a time. Its clients batch instead, so a window would be unfair.
+        if isinstance(broker, Kafka) and "window=1000" in options:
+            continue
         host, port, name = new_topic(create)
         result = load(bench, broker, (host, port, name), *options)
         yield series, result
@@ -142,6 +171,36 @@ def all_loads(bench: Bench, broker, create):
             os.sync()
             yield f"producer-{size}", bench.run("producer", *arguments, size)
         yield "consumer", bench.run("consumer", *arguments)
+        yield "consumers", ten_consumers(bench, *arguments)
+        yield "beside", beside_bulk(bench, new_topic(create), new_topic(create))
+
+
+def ten_consumers(bench: Bench, address, topic, records):
+    """Ten consumers each read the first half of a topic. Returns their rate together, until the last one is done."""
+    with ThreadPoolExecutor(10) as pool:
+        results = list(pool.map(lambda _: bench.run("consumer", address, topic, math.ceil(records / 2)), range(10)))
+    megabytes = sum(result["records"] for result in results) * 1024 / 1e6
+    return {"mb_per_s": round(megabytes / max(result["seconds"] for result in results), 1)}
+
+
+def beside_bulk(bench: Bench, small, bulk):
+    """One message in flight to `small`, while librdkafka writes to `bulk` at full speed. Both rates cover that time."""
+    (host, port, name), milliseconds = bulk, math.ceil(bench.arguments.load_seconds * 1000)
+    # The producer starts first, and must outlast the other load and its warm-up.
+    variables = {"BENCH_SECONDS": str(math.ceil(1.1 * milliseconds / 1000 + 1))}
+    os.sync()
+    with Connection(port, host) as link, ThreadPoolExecutor(1) as pool:
+
+        def written():
+            return link.list_offset(name, 0, -1)[2]
+
+        producer = pool.submit(bench.run, "producer", f"{host}:{port}", name, 1 << 40, 1024, variables=variables)
+        wait_until(lambda: producer.done() or written() > 1, 30, "the bulk producer to start")
+        before, began = written(), time.monotonic()
+        result = bench.run("kafka-load", *small, 1024, f"ms={milliseconds}")
+        rate = (written() - before) * 1024 / 1e6 / (time.monotonic() - began)
+        producer.result()
+    return result | {"bulk_mb_per_s": round(rate, 1)}
 
 
 def measure_curve(bench: Bench) -> None:
