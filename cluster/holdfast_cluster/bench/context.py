@@ -28,7 +28,6 @@ PROGRAMS = {
     "crowd.c": [],
     "share.c": [],
     "slow_clock.c": ["-shared", "-fPIC"],
-    "slow_disk.c": ["-shared", "-fPIC"],
     "queues.c": [],
     "priorities.c": [],
     "producer.c": ["-lrdkafka"],

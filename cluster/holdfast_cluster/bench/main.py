@@ -11,11 +11,13 @@ from pathlib import Path
 
 from holdfast_cluster.bench.comparison import HEADING, compare
 from holdfast_cluster.bench.context import Bench, compile_programs, note
+from holdfast_cluster.bench.emulation import why_no_disks
 from holdfast_cluster.bench.link_order import write_link_order
 from holdfast_cluster.bench.options import parse
 from holdfast_cluster.bench.readme import print_speed_table
 from holdfast_cluster.bench.sections import SECTIONS, needed_gigabytes
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults.spaces import keep_mounts_private
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.processes import lock, running_as
 from holdfast_cluster.wire import WireError
@@ -27,6 +29,7 @@ def print_table(bench: Bench) -> None:
         f"quorum fsync; median of {bench.arguments.runs} runs"
         + (", --quick: short runs" if bench.quick else "")
         + (", with authentication" if bench.arguments.authentication else "")
+        + (f"\nEmulated: {bench.arguments.emulate}" if bench.arguments.emulate else "")
     )
     print_aligned(
         [("section", "figure", "ours", "target", "met", "baseline", "ratio")]
@@ -93,11 +96,22 @@ def check_disk(arguments: argparse.Namespace) -> None:
         )
 
 
+def prepare_emulation(arguments: argparse.Namespace) -> None:
+    """Raises ClusterError if --emulate cannot work here. Otherwise makes sure that no mount outlives the command."""
+    if not arguments.emulate and "shards" not in arguments.sections:
+        return
+    if not (reason := why_no_disks()):
+        keep_mounts_private()
+    elif arguments.emulate:
+        raise ClusterError(f"--emulate needs root, FUSE and loop devices: {reason}")
+
+
 def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
     check_disk(arguments)
+    prepare_emulation(arguments)
     with lock(default_root() / "bench"):
         bench = Bench(arguments)
         compile_programs(bench.directory)

@@ -8,8 +8,9 @@ from pathlib import Path
 from holdfast_cluster.arguments import positive as at_least_one
 from holdfast_cluster.arguments import positive_number as positive
 from holdfast_cluster.arguments import whole
+from holdfast_cluster.bench.emulation import PRESETS, SETTINGS, parse_machines
 from holdfast_cluster.bench.peers.brokers import CHOICES, parse_brokers
-from holdfast_cluster.bench.sections import AGAINST, ANY_BROKER, AUTHENTICATED, BESIDE, PLAIN, SECTIONS
+from holdfast_cluster.bench.sections import AGAINST, ANY_BROKER, AUTHENTICATED, BESIDE, EMULATED, PLAIN, SECTIONS
 
 
 def program(text):
@@ -29,13 +30,15 @@ def chosen_sections(parser, parsed):
         if parsed.beside
         else (AGAINST, "with --against")
         if parsed.against
-        else (PLAIN, "without --against")
+        else (EMULATED, "with --emulate")
+        if parsed.emulate
+        else (PLAIN, "without --against or --emulate")
     )
     if parsed.against and not any(broker.protocol == "amqp" for broker in parsed.against):
         possible, when = ANY_BROKER, "against these brokers"
     if parsed.authentication:
-        if parsed.against:
-            parser.error("--authentication cannot be used with --against")
+        if parsed.against or parsed.emulate:
+            parser.error("--authentication cannot be used with --against or --emulate")
         possible, when = [name for name in possible if name in AUTHENTICATED], "with --authentication"
     names = possible if parsed.sections is None else parsed.sections.split(",")
     for name in names:
@@ -61,6 +64,14 @@ def add_modes(parser):
         "already be running; the others are started for each run",
     )
     other.add_argument(
+        "--emulate",
+        type=parse_machines,
+        metavar="PRESET[,NAME=NUMBER…]",
+        help="run on emulated disks and links; needs root. The presets are "
+        + " and ".join(f"{name} ({machines})" for name, machines in PRESETS.items())
+        + f". NAME is one of {', '.join(SETTINGS)}; slower=N makes disks and links N times slower",
+    )
+    other.add_argument(
         "--link-order", action="store_true", help="rewrite the list of functions that the linker stores side by side"
     )
     parser.add_argument(
@@ -83,7 +94,7 @@ def add_sizes(parser):
     parser.add_argument(
         "--load-seconds",
         type=positive,
-        help="time for each load of the sections loads and curve (default 3, quick 0.3)",
+        help="time for each load of --emulate, and of the sections loads and curve (default 3, quick 0.3)",
     )
     parser.add_argument(
         "--producers", type=at_least_one, default=4, help="connections of the section curve (default 4)"
@@ -133,6 +144,8 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         description="Measures a new three-node cluster and its baseline. CLUSTER_HOLDFAST may name a built program."
         "\nSections:"
         + listed(PLAIN)
+        + "\nSections with --emulate:"
+        + listed(EMULATED)
         + "\nSections with --against (all but the first two need rabbitmq or nothing):"
         + listed(AGAINST),
     )

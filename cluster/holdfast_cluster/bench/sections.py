@@ -7,6 +7,7 @@ from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from holdfast_cluster.bench import emulated
 from holdfast_cluster.bench.against import measure_backlog, measure_queue_speed, measure_queues, measure_unacked
 from holdfast_cluster.bench.basics import (
     measure_consumer,
@@ -110,6 +111,8 @@ class Section:
     against: bool = False
     # Whether the clients of the section can log in. --authentication refuses other sections.
     authentication: bool = False
+    # Whether the section runs with --emulate, and only then.
+    emulated: bool = False
 
 
 def stored(gigabytes=0, nodes=3):
@@ -129,6 +132,11 @@ def all_runs(arguments, gigabytes):
 
 def percentile(label, series):
     return Figure(f"{label}: 99th percentile, µs", series, "p99_us", more_is_better=False)
+
+
+def on_emulated_machines(measure, report, summary):
+    """A section of --emulate. Its disks are in memory."""
+    return Section(measure, report, summary, lambda _: 0, emulated=True)
 
 
 SECTIONS = {
@@ -461,13 +469,27 @@ SECTIONS = {
         measure_shards,
         report_shards,
         "one RocketMQ producer and a spread topic, with slowed disks: three shards beside one",
-        lambda arguments: stored(all_runs(arguments, 0.06), nodes=12 if arguments.keep else 9),
+        lambda _: 0,
     ),
     "delayed": Section(
         measure_delayed,
         report_delayed,
         "a million messages wait in a delayed exchange while all nodes are killed; none may be lost or early",
         lambda arguments: stored(arguments.messages * 700 / 1e9),
+    ),
+    "commits": on_emulated_machines(
+        emulated.measure_commits,
+        emulated.report_commits,
+        "time to the acknowledgement and to the delivery, by protocol",
+    ),
+    "bulk": on_emulated_machines(
+        emulated.measure_bulk, emulated.report_bulk, "a burst after a calm; small requests beside a bulk producer"
+    ),
+    "relay": on_emulated_machines(
+        emulated.measure_relay, emulated.report_relay, "throughput of AMQP and RocketMQ at the leader and at a follower"
+    ),
+    "replay": on_emulated_machines(
+        emulated.measure_replay, emulated.report_replay, "a small topic read from the disk, beside a cached consumer"
     ),
     "loads": Section(
         measure_loads,
@@ -512,7 +534,8 @@ SECTIONS = {
         against=True,
     ),
 }
-PLAIN = [name for name, section in SECTIONS.items() if not section.against]
+PLAIN = [name for name, section in SECTIONS.items() if not section.against and not section.emulated]
+EMULATED = [name for name, section in SECTIONS.items() if section.emulated]
 AGAINST = [name for name, section in SECTIONS.items() if section.against]
 # Sections of --against that need no queues
 ANY_BROKER = ["loads", "curve"]

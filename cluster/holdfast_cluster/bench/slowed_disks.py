@@ -1,7 +1,7 @@
 """Section of cluster/bench about several shards.
 
-All nodes share this machine's cores, so more shards cannot be faster here. With slow_disk.c, each node has a slow disk
-of its own instead. The result is a ratio, and no speed.
+All nodes share this machine's cores, so more shards cannot be faster here. Each node has a slow emulated disk of
+its own instead. The result is a ratio, and no speed.
 """
 
 import json
@@ -11,24 +11,17 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 from holdfast_cluster.bench.context import Bench, note
-from holdfast_cluster.nodes import Node
-from holdfast_cluster.paths import default_root
+from holdfast_cluster.bench.emulation import Disks, Machines, why_no_disks
+from holdfast_cluster.remoting import NOT_AVAILABLE
 from holdfast_cluster.shards import connect, ephemeral_shards, spread_topic
 from holdfast_cluster.waiting import wait_until
 
 TOPIC, PARTITIONS, SHARDS = "spread", 4, 3
 # The producer has this many threads, each with one message in flight. That is the same for one shard and for three.
-THREADS, BODY = 48, bytes(10_000)
+# With fewer, a disk would idle between commits. After an append of up to 16 KiB, a node would also write zeros.
+THREADS, BODY = 144, bytes(20_000)
 WARM_UP_SECONDS = 2
-
-
-class SlowDiskNode(Node):
-    def serve_command(self):
-        return [
-            "env",
-            f"LD_PRELOAD={default_root().absolute() / 'bench-programs' / 'slow_disk'}",
-            *super().serve_command(),
-        ]
+DISK = Machines(mb_per_s=4)
 
 
 def queues(name_server):
@@ -52,8 +45,10 @@ def produce(name_server, seconds):
             times = []
             while time.monotonic() < start + seconds:
                 address, number = targets[(turn + len(times)) % len(targets)]
-                links[address].send(TOPIC, BODY, number).ok()
-                times.append(time.monotonic())
+                # A stall of the machine makes a send time out. RocketMQ's producers then try again.
+                if (response := links[address].send(TOPIC, BODY, number)).code != NOT_AVAILABLE:
+                    response.ok()
+                    times.append(time.monotonic())
             return times
 
     with ThreadPoolExecutor(THREADS) as pool:
@@ -71,6 +66,9 @@ def stored_bytes(node):
 
 def measure_shards(bench: Bench) -> None:
     runs = bench.raw["shards"] = []
+    if reason := why_no_disks():
+        note(f"  not measured, because disks cannot be emulated: {reason}")
+        return
     for _ in range(bench.arguments.runs):
         one, several = fill_shards(bench, 1), fill_shards(bench, SHARDS)
         runs.append({"one_mb_per_s": one["mb_per_s"], **several})
@@ -78,23 +76,30 @@ def measure_shards(bench: Bench) -> None:
 
 
 def fill_shards(bench: Bench, count):
-    with ephemeral_shards(
-        f"bench-shards-{count}",
-        [bench.arguments.port_offset] * count,
-        bench.binary,
-        [3] * count,
-        keep=bench.arguments.keep,
-        node_type=SlowDiskNode,
-    ) as shards:
+    with (
+        Disks() as disks,
+        ephemeral_shards(
+            f"bench-shards-{count}",
+            [bench.arguments.port_offset] * count,
+            bench.binary,
+            [3] * count,
+            lambda _, cluster: disks.prepare(cluster),
+            keep=bench.arguments.keep,
+            tolerates_stalls=True,
+        ) as shards,
+    ):
         spread_topic(shards, TOPIC, PARTITIONS)
+        disks.set_speed(DISK)
         rate = produce(shards[0].nodes[0], bench.scaled(30, 12))
+        disks.set_speed(Machines())
         sizes = [[stored_bytes(node) for node in cluster.nodes] for cluster in shards]
     total = sum(map(max, sizes))
     return {"mb_per_s": round(rate, 2), "percents": [round(100 * one / total, 1) for own in sizes for one in own]}
 
 
 def report_shards(bench: Bench) -> None:
-    runs = bench.raw["shards"]
+    if not (runs := bench.raw["shards"]):
+        return
     ratio = statistics.median(run["mb_per_s"] / run["one_mb_per_s"] for run in runs)
     bench.row(
         f"with slowed disks: bytes that {SHARDS} shards acknowledge; baseline: one shard",

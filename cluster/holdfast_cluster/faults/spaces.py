@@ -32,6 +32,12 @@ def die_with_parent() -> None:
     _check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0), "prctl")
 
 
+def keep_mounts_private() -> None:
+    """Gives this process and its later children a mount namespace. The kernel removes their mounts when all exit."""
+    _check(_libc.unshare(CLONE_NEWNS), "unshare")
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+
+
 def run_inside(body: Callable[[], int]) -> int:
     """Runs `body()` as process 1 of new namespaces and returns its exit code. Forwards SIGINT, SIGTERM and SIGHUP."""
     _check(_libc.unshare(CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET), "unshare")

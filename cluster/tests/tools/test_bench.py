@@ -15,7 +15,7 @@ from holdfast_cluster.bench.leader_cost import read_profile
 from holdfast_cluster.bench.options import parse
 from holdfast_cluster.bench.peers import loads
 from holdfast_cluster.bench.peers.brokers import Broker
-from holdfast_cluster.bench.sections import AGAINST, PLAIN, SECTIONS, needed_gigabytes
+from holdfast_cluster.bench.sections import AGAINST, EMULATED, PLAIN, SECTIONS, needed_gigabytes
 from holdfast_cluster.builds import LINK_ORDER
 from holdfast_cluster.paths import REPOSITORY, require_binary
 
@@ -31,6 +31,7 @@ def test_sections_are_chosen_by_name():
     assert parse(["--sections", "long-log,latency"]).sections == ["latency", "long-log"]
     assert parse([]).sections == PLAIN
     assert parse(["--against", "nothing"]).sections == AGAINST
+    assert parse(["--emulate", "zones"]).sections == EMULATED
     assert (
         parse(["--authentication"]).sections
         == parse(["--authentication", "--beside", sys.executable]).sections
@@ -43,7 +44,7 @@ def test_sections_are_chosen_by_name():
     (
         (
             ["--sections", "a"],
-            "there is no section 'a'; the sections without --against are: latency, throughput",
+            "no section 'a'; the sections without --against or --emulate are: latency, throughput",
         ),
         (["--sections", "backlog"], "backlog cannot run without --against"),
         (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
@@ -55,6 +56,12 @@ def test_sections_are_chosen_by_name():
         ),
         (["--authentication", "--against", "nothing"], "--authentication cannot be used with --against"),
         (["--readme"], "--readme needs --against"),
+        (["--sections", "replay"], "replay cannot run without --against or --emulate"),
+        (["--emulate", "zones", "--sections", "latency"], "the sections with --emulate are: commits, bulk"),
+        (["--emulate", "moon"], "'moon' is not one of zones, regions"),
+        (["--emulate", "zones,speed=1"], "'speed' is not one of disk-ms"),
+        (["--emulate", "zones,slower=0"], "slower needs a positive number"),
+        (["--emulate", "zones,iops=-1"], "iops needs a positive number"),
     ),
 )
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):
