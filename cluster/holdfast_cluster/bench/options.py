@@ -89,7 +89,7 @@ def add_sizes(parser):
     parser.add_argument(
         "--warm-up-seconds",
         type=positive,
-        help="time for which Kafka and RocketMQ get load before each run (default 60, quick 1)",
+        help="time for which Kafka and RocketMQ get load before each run (default 75, quick 1)",
     )
     parser.add_argument(
         "--load-seconds",
@@ -171,7 +171,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
     parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
-    parsed.warm_up_seconds = parsed.warm_up_seconds or (1 if parsed.quick else 60)
+    parsed.warm_up_seconds = parsed.warm_up_seconds or (1 if parsed.quick else 75)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
     parsed.runs = parsed.runs or (1 if parsed.quick else 3)
