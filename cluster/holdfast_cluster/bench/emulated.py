@@ -20,8 +20,9 @@ from holdfast_cluster.wire import Connection, batch, batches, create_topic
 RATE = 500
 # Bulk producers of the section bulk: label, bytes of a batch, and batches in flight
 BULK_LOADS = (("64 KB", 64_000, 128), ("1 MB", 1_000_000, 8))
-# Protocols whose writes a follower passes on to the leader
-RELAYED = ("amqp", "rocketmq")
+# Messages in flight on each of four connections, for the protocols whose writes a follower passes on to the leader.
+# AMQP's 15 MB fill a disk of 125 MB/s at two round trips of 40 ms. So many sends of RocketMQ would time out.
+RELAYED = {"amqp": 64, "rocketmq": 16}
 # The section replay has this many batches of 1 KB. The records between them are more than the kernel reads ahead.
 REPLAYED_BATCHES, GAP_BYTES = 200, 400_000
 
@@ -132,9 +133,8 @@ def report_bulk(bench: Bench) -> None:
 def measure_relay(bench: Bench) -> None:
     for _ in range(bench.arguments.runs):
         with emulated_cluster(bench):
-            for protocol in RELAYED:
-                # The clients keep 15 MB in flight. That fills a disk of 125 MB/s even at two round trips of 40 ms.
-                options = 60_000, "connections=4", "window=64"
+            for protocol, window in RELAYED.items():
+                options = 60_000, "connections=4", f"window={window}"
                 leader, follower = (
                     load(bench, protocol, new_target(bench, protocol, node), *options)["mb_per_s"]
                     for node in (None, bench.followers()[0])
