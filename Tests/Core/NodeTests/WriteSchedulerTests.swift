@@ -8,7 +8,7 @@ import Testing
 private final class ScheduledLog {
     final class Client {
         let flow = WriteFlow()
-        let size: Int
+        var size: Int
         var maximumInFlight: Int
         /// Time between a commit and the client's next write.
         var pause = 0
@@ -44,7 +44,7 @@ private final class ScheduledLog {
         for _ in 0..<2000 { turn() }
     }
 
-    private func turn() {
+    func turn() {
         now += 500
         while let entry = entries.first, entry.commit <= now {
             entries.removeFirst()
@@ -114,6 +114,15 @@ private final class ScheduledLog {
         small.maximumInFlight = 0
         log.measure(after: 0)
         #expect(log.windowBytes > 4 * shared)
+    }
+
+    @Test func aBulkProducersSmallFirstBatchDoesNotShortenItsWindow() {
+        let bulk = Client(size: 1_000, inFlight: 1)
+        let log = ScheduledLog([bulk])
+        for _ in 0..<10 { log.turn() }
+        (bulk.size, bulk.maximumInFlight) = (1_000_000, .max)
+        for _ in 0..<40 { log.turn() }
+        #expect(bulk.mostInFlight >= 2)
     }
 
     @Test func aClientThatWritesRarelyKeepsTheWindowShort() {

@@ -1,6 +1,6 @@
 """Safely configured applications get a clean report from `holdfast doctor`, and leave the cluster green.
 
-CLUSTER_TEST_SAFE_JOBS sets how many jobs each one finishes. With 1500, they run for more than ten minutes.
+CLUSTER_TEST_SAFE_JOBS sets how many jobs each one finishes. With 1600, they run for about ten minutes.
 """
 
 import os

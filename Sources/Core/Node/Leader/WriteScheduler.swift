@@ -31,20 +31,28 @@ private struct SmallClients {
 
     /// A client whose current round began with a small write. That may be the first of a burst.
     var candidate: WriteFlow?
-    private var lastSeen: Instant?
+    /// The latest small round, and the time of the latest one of any other client.
+    private var last: (flow: WriteFlow, at: Instant)?
+    private var otherSeenAt: Instant?
     /// Time for which small clients count as present after a write. It covers three of their recent pauses.
-    private var holdTime = Duration.seconds(1)
+    private var holdTime = holdTimes.lowerBound
 
-    func arePresent(at now: Instant) -> Bool { lastSeen.map { now - $0 < holdTime } ?? false }
+    /// A bulk producer's first batch is often small, so the latest client counts only until it makes a bulk write.
+    func arePresent(at now: Instant) -> Bool {
+        guard let last, let seenAt = last.at < last.flow.isBulkUntil ? otherSeenAt : last.at else { return false }
+        return now - seenAt < holdTime
+    }
 
     mutating func onApplied(_ index: UInt64, at now: Instant) {
         guard let flow = candidate, flow.round.index <= index else { return }
         candidate = nil
         guard now >= flow.isBulkUntil else { return }
-        if let pause = lastSeen.map({ now - $0 }), pause < Self.holdTimes.upperBound {
+        if let last, case let pause = now - last.at, pause < Self.holdTimes.upperBound, last.at >= last.flow.isBulkUntil
+        {
             holdTime = min(max(pause * 3, holdTime - pause / 2, Self.holdTimes.lowerBound), Self.holdTimes.upperBound)
+            if last.flow !== flow { otherSeenAt = last.at }
         }
-        lastSeen = now
+        last = (flow, now)
     }
 }
 
