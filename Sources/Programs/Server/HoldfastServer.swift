@@ -54,8 +54,7 @@ package final class HoldfastServer {
             return disk
         }
         do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
-        let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
-        _ = try Self.system { () throws(SystemError) in try SenderPool(loop: loop) }
+        let queue = try Self.startThreads(for: loop, disk)
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         if configuration.formatsItself { try NodeBootstrap.formatIfEmpty(disk, configuration, loop, logger) }
@@ -347,6 +346,15 @@ extension HoldfastServer {
             default: break
             }
             throw .node(error, data: configuration.data)
+        }
+    }
+}
+
+extension HoldfastServer {
+    private static func startThreads(for loop: EventLoop, _ disk: SystemDisk) throws(ServerError) -> SystemDiskQueue {
+        try system { () throws(SystemError) in
+            try SenderPool(loop: loop)
+            return try SystemDiskQueue(loop: loop, disk: disk)
         }
     }
 }

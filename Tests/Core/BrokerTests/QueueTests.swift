@@ -229,8 +229,8 @@ struct QueueTests {
             flags.append(view.deliver(.init(offset: offset, size: 0, priority: 0)).isRedelivered)
         }
         #expect(flags == [true, true, true, false, false], "offsets 0, 2 and 3 are older than the term")
-        #expect(
-            view.next == 6 && view.raiseDeliveredLimit(now: .zero) == 22 && view.raiseDeliveredLimit(now: .zero) == nil)
+        let now = Instant.zero + .seconds(5)
+        #expect(view.next == 6 && view.raiseDeliveredLimit(now: now) == 22 && view.raiseDeliveredLimit(now: now) == nil)
     }
 
     /// One message is committed in each millisecond, and a commit takes 100.

@@ -82,7 +82,7 @@ def test_a_hung_consumer_is_found_and_closed(cluster, tab, amqp):
 def test_unroutable_messages_are_explained_and_muted(cluster, tab, amqp):
     queue = amqp.bound_queue(exchange := amqp.exchange("topic"), "order.#")
     amqp.publish("odrer.paid", b"1", b"2", exchange=exchange)
-    show(tab, cluster, "overview", ".verdict.warning", "2 messages were dropped")
+    show(tab, cluster, "overview", ".verdict.warning", "dropped 2 messages", "odrer.paid")
     tab.press(f"Mute: Exchange {exchange}")
     tab.answer("Mute")
     tab.sees(".verdict.ok")

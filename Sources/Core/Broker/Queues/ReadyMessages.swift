@@ -259,9 +259,9 @@ package struct ReadyMessages: Sendable {
     package mutating func raiseDeliveredLimit(now: Instant) -> Int64? {
         let front = max(deliveredBelow, next ?? end)
         let isRecent = now - raisedAt < Self.paceWindow
-        if let next, !mayDeliver(next), isRecent, deliveredSinceWait > 0 {
+        if let next, !mayDeliver(next) {
             // Messages that wait show the pace, too. Without deliveries, as in a failover, the distance stays.
-            minimumLead += min(minimumLead + min(ready.count, minimumLead), 4 * deliveredSinceWait)
+            if isRecent { minimumLead += min(minimumLead + min(ready.count, minimumLead), 4 * deliveredSinceWait) }
             deliveredSinceWait = 0
         }
         guard proposed - front <= max(deliveredSinceRaise, minimumLead / 2) else { return nil }

@@ -147,9 +147,11 @@ struct WriteScheduler {
         return (windowBytes - log.uncommittedBytes, bulkIndex <= log.appliedIndex)
     }
 
-    /// One bulk write always fits, so small writes cannot starve it. Beside small clients, no further one may overrun
-    /// the window.
-    private func fits(_ bytes: Int, into room: Room) -> Bool { room.isEmpty || room.bytes >= (isShared ? bytes : 1) }
+    /// One bulk write always fits, so small writes cannot starve it. Beside small clients, half of a further one must
+    /// fit. If all of it had to, the window would never learn that two fit.
+    private func fits(_ bytes: Int, into room: Room) -> Bool {
+        room.isEmpty || room.bytes >= (isShared ? bytes / 2 : 1)
+    }
 
     func hasTurns(_ log: Log) -> Bool { waiting.first.map { fits($0.bytes, into: room(log)) } ?? false }
 

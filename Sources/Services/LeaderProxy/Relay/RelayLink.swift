@@ -101,11 +101,11 @@ struct RoundTripTimer {
 
     /// Number of bytes whose arrival ends the current measurement, and its start.
     private var probe: (bytes: Int, start: Instant)?
-    private var current: (shortest: Duration, end: Instant) = (.zero, .zero)
+    private var current: (shortest: Duration, end: Instant)?
     private var previous: Duration?
 
     /// Shortest time in the last two periods that had a measurement; zero before the first.
-    var shortest: Duration { min(current.shortest, previous ?? current.shortest) }
+    var shortest: Duration { current.map { min($0.shortest, previous ?? $0.shortest) } ?? .zero }
 
     mutating func onSent(inFlight: Int, at now: Instant) { if probe == nil { probe = (inFlight, now) } }
 
@@ -113,11 +113,11 @@ struct RoundTripTimer {
         probe?.bytes -= count
         guard let (bytes, start) = probe, bytes <= 0 else { return }
         probe = nil
-        guard now >= current.end else {
-            current.shortest = min(current.shortest, now - start)
+        if let (shortest, end) = current, now < end {
+            current = (min(shortest, now - start), end)
             return
         }
-        previous = now < current.end + Self.period ? current.shortest : nil
+        previous = current.flatMap { now < $0.end + Self.period ? $0.shortest : nil }
         current = (now - start, now + Self.period)
     }
 }

@@ -17,8 +17,8 @@ extension Connection: TurnFlushable {
         queueFlush()
     }
 
-    /// Queues a part of a file, which a sender thread sends. The connection closes if `file` is closed before that, so a
-    /// client that does not read holds neither a descriptor nor the space of a deleted file.
+    /// Queues a part of a file, which a sender thread sends. The connection closes if `file` is closed before that, so
+    /// a client that does not read holds neither a descriptor nor the space of a deleted file.
     package func send(file: DiskFile, offset: UInt64, length: Int) {
         guard length >= 0 else { fatalError("file chunk of \(length) bytes") }
         guard state == .open, length > 0 else { return }

@@ -193,9 +193,9 @@ final class MemberDirectory {
     func onRoleChange() {
         endWait()
         reports = [:]
+        conflicts = ConflictWatch()
         groups = [:]
         changed = []
-        conflicts = ConflictWatch()
         if replica.isLeader { waitsUntil = clock.now + settings.reportWait }
     }
 
