@@ -178,7 +178,7 @@ package protocol DiskQueue: AnyObject {
     /// Runs a short blocking job on the reader thread, for example a search in an index file. Then delivers `.job`.
     func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Like `read`, for a client. Clients have their own threads, so that a replay delays no catch-up and no repair.
-    /// What is in the page cache does not wait for what is not.
+    /// Cached reads do not queue behind reads from the disk.
     func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)
     /// Runs a job of several such reads, then delivers `.job`. The job may run twice: if a read would have to wait,
     /// it fails, and the job is repeated on a thread that may wait.
