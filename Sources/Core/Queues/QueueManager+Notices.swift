@@ -15,7 +15,8 @@ extension QueueManager {
             + reported(monitor.sampler.outgrownQueues, as: QueueNotice.slowConsumers)
     }
 
-    /// Exchanges that have lost messages within `age`, or within five minutes. `isCut` says that there may be more.
+    /// Exchanges that have dropped or returned messages within `age`, or within five minutes. `isCut` says that there
+    /// may be more drops.
     package func unroutableDrops(within age: Duration? = nil) -> (drops: [UnroutableDrops], isCut: Bool) {
         (monitor.unroutable.recent(within: age, context), monitor.unroutable.isFull)
     }
@@ -32,10 +33,17 @@ extension QueueManager {
         var limits = settings.unusedLifetime.map { $0 <= messageLifetime } == true ? ["expires"] : []
         if mayKeepDeadLetters(of: name, settings) { return limits }
         // A lifetime as long as a topic's default retention is no greater risk than that.
-        if messageLifetime < TopicSettings.defaultRetentionMilliseconds { limits.append("message-ttl") }
+        let isShort = messageLifetime < TopicSettings.defaultRetentionMilliseconds
+        if isShort, !divertsExpiredMessages(of: name, settings) { limits.append("message-ttl") }
         if settings.overflow == .dropHead, settings.maximumLength != nil { limits.append("max-length") }
         if settings.overflow == .dropHead, settings.maximumBytes != nil { limits.append("max-length-bytes") }
         return limits
+    }
+
+    /// Whether expired messages move to `dlq.<queue>`, because the dead-letter exchange does not exist.
+    private func divertsExpiredMessages(of name: QueueName, _ settings: QueueSettings) -> Bool {
+        guard let exchange = settings.deadLetterExchange, !exchange.isEmpty else { return false }
+        return settings.unusedLifetime == nil && context.broker.routing[name.sibling(exchange)] == nil
     }
 
     /// Whether dead letters wait for a target, or can reach one with a suitable routing key.

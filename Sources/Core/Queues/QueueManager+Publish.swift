@@ -107,6 +107,11 @@ extension QueueManager {
         log.countUnroutable(dropped.message, at: QueueName(host: host, name: dropped.exchange), from: client)
     }
 
+    /// Notes a mandatory message that has reached no queue.
+    package func countReturn(_ returned: Publication, in host: ByteString, to client: UnroutableDrops.Publisher) {
+        monitor.onReturned(returned.message, at: QueueName(host: host, name: returned.exchange), to: client)
+    }
+
     /// Counts a direct reply whose receiver is gone.
     package func countLostReply(in host: ByteString) { log.countDrop(.replyLost, at: QueueName(host: host, name: "")) }
 

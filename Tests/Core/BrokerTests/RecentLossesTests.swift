@@ -38,7 +38,7 @@ struct RecentLossesTests {
         #expect(verdicts == [[false], [true]])
     }
 
-    @Test func offsetsThatExpireBeforeUnreadRecordsAreALoss() throws {
+    @Test func expiredOffsetsMatterWithUnreadRecordsOrWhenTheGroupReturns() throws {
         var leader = Leader()
         let key = PartitionKey(topic: try leader.createTopic("t"), partition: 0)
         _ = leader.admit(batch("b", count: 12), key)
@@ -49,7 +49,12 @@ struct RecentLossesTests {
         leader.clock += 10_000
         try leader.run(.offsets(.expire(before: leader.clock)))
         let entries = leader.broker.losses.recent.entries
-        #expect(entries.map(\.subject) == [.group("behind")] && entries.map(\.lost) == [7])
+        #expect(entries.map(\.kind) == [.offsetsExpired, .caughtUpAtExpiry] && entries[0].lost == 7)
+        for group in ["done", "new"] as [ByteString] {
+            try leader.run(.offsets(.commit(group: group, offsets: [CommittedOffset(key: key, offset: 12)])))
+        }
+        try leader.reload()
+        #expect(leader.broker.losses.recent.entries.map(\.kind) == [.offsetsExpired, .returnedAfterExpiry])
     }
 
     @Test func harmlessLossesDoNotHideANotableOne() {

@@ -279,6 +279,14 @@ def test_the_alarm_about_unroutable_messages_names_key_and_publisher(api):
     assert findings(api, "amq.direct")["unroutable"]["text"] == alarm["text"]
 
 
+def test_a_returned_message_is_a_finding_and_no_alarm(api):
+    with connect(api.node, "ignores-returns") as client:
+        client.channel().basic_publish("amq.topic", "ordre.paid", b"x", mandatory=True)
+    found = wait_until(lambda: findings(api, "amq.topic").get("returned"), SECONDS, "the finding")
+    assert "'ordre.paid' from client 'ignores-returns'" in found["text"] and found["lost"] is None
+    assert "amq.topic" not in [one["name"] for one in alarms(api, "unroutable")]
+
+
 def test_a_finding_is_accepted_by_its_name(cluster, api):
     """One connection has all the risks, so the accepted ones must not hide the last."""
     with connect(api.node, "collector") as client:
@@ -351,6 +359,22 @@ def test_dead_letters_that_the_broker_has_moved_are_a_finding(api):
         wait_until(lambda: "dead-letters" in findings(api, "dlq.poisoned"), SECONDS, "the finding")
         channel.queue_purge("dlq.poisoned")
     assert {code: one["lost"] for code, one in findings(api, "dlq.poisoned").items()} == {"purged": 1}
+
+
+@pytest.mark.parametrize("ids, is_finding", [(30, False), (1, True)])
+def test_a_constant_message_id_is_a_finding_and_a_resend_is_none(api, ids, is_finding):
+    name = f"ids-{ids}"
+    with connect(api.node, "outbox") as client:
+        channel = client.channel()
+        channel.confirm_delivery()
+        channel.queue_declare(name, durable=True, arguments={"x-dedup-window-ms": 600_000})
+        for number in range(90):
+            channel.basic_publish("", name, b"x", pika.BasicProperties(message_id=str(number % ids)))
+        # A duplicate is confirmed before it is counted. The next entry of the log has the count.
+        channel.basic_publish("", name, b"x", pika.BasicProperties(message_id="last"))
+    texts = [one["text"] for one in findings(api, name).values()]
+    expected = "The queue 'ids-1' has dropped 89 acknowledged messages as duplicates of only 2 message ids."
+    assert texts == [expected] * is_finding
 
 
 def test_a_discarded_publish_is_a_loss_and_an_alarm(api):

@@ -101,7 +101,7 @@ extension BrokerState {
             max(queue.droppedAt ?? .min, wasPurged ?? .min) > clock &- RecentLosses.lifetime.wholeMilliseconds
         let lost = count.saturatingAdding(isRecent ? queue.losses.droppedCount - queue.losses.intended : 0)
         losses.recent.remove(.queue(number))
-        if lost <= 0 || queue.isTemporary || queue.marks.contains(.isStream) || isMuted(queue) { return }
+        if lost <= 0 || queue.mayEndWithMessages || queue.marks.contains(.isStream) || isMuted(queue) { return }
         let kind: RecentLosses.Kind = queue.marks.contains(.hasExpired) ? .queueExpired : .deleted
         losses.recent.add(lost: lost, kind, of: .deletedQueue(queue.declaration.name), now: clock)
     }
@@ -186,14 +186,22 @@ extension BrokerState {
         }
     }
 
-    /// Notes a group whose `expired` offsets are before unread records. Its next consumer may start at the end.
+    /// Notes a group whose offsets have expired. Its next consumer may start at the end.
     mutating func countExpiry(of expired: [CommittedOffset], in group: ByteString) {
         let unread = expired.reduce(Int64.zero) { sum, offset in
             guard let partition = partition(offset.key) else { return sum }
             let rest = min(max(offset.finishedEnd, partition.logStartOffset), partition.endOffset)..<partition.endOffset
             return sum.saturatingAdding(Int64(rest.count - partition.transactions.lastMarkers.clamped(to: rest).count))
         }
-        losses.recent.add(lost: unread, .offsetsExpired, of: .group(group), now: clock)
+        if expired.isEmpty { return }
+        losses.recent.add(
+            lost: max(unread, 1), unread > 0 ? .offsetsExpired : .caughtUpAtExpiry, of: .group(group), now: clock)
+    }
+
+    /// Call this at the first commit of a group without offsets. If it had some, it may have skipped the records since.
+    mutating func countReturn(of group: ByteString) {
+        guard losses.recent.remove(.offsetsExpired, .caughtUpAtExpiry, of: .group(group)) else { return }
+        losses.recent.add(lost: 1, .returnedAfterExpiry, of: .group(group), now: clock)
     }
 
     private mutating func onMissed(_ count: Int64, by group: ByteString) {

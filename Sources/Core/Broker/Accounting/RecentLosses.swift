@@ -32,6 +32,10 @@ package struct RecentLosses: Equatable, Sendable {
         case offsetsExpired
         /// A transaction was aborted by its timeout, or by an operator. These two count transactions, not messages.
         case timedOut, aborted
+        /// The offsets of an idle group have expired after it had read everything. This is no loss yet.
+        case caughtUpAtExpiry
+        /// A group has committed again after all its offsets had expired. This counts returns, not messages.
+        case returnedAfterExpiry
 
         /// Whether a few such losses are normal, so that only their share of all messages matters.
         fileprivate var isOrdinary: Bool { self == .dropped || self == .failed }
@@ -109,6 +113,13 @@ package struct RecentLosses: Equatable, Sendable {
     }
 
     mutating func remove(_ subject: Subject) { entries.removeSubrange(positions(of: subject)) }
+
+    /// Returns whether the subject had an entry of these kinds.
+    mutating func remove(_ kinds: Kind..., of subject: Subject) -> Bool {
+        let found = positions(of: subject).filter { kinds.contains(entries[$0].kind) }
+        for position in found.reversed() { entries.remove(at: position) }
+        return !found.isEmpty
+    }
 
     /// Adds an entry, and returns its position. If the list is full, the entry with the oldest loss makes room. A
     /// notable one counts as an hour younger, so that many harmless losses do not hide it.

@@ -29,6 +29,8 @@ package struct DedupWindow: Sendable {
         var lastTime: Int64
         /// Serial after the period's last id.
         var end: Int64
+        /// Duplicates that arrived while this was the newest period.
+        var duplicates: Int64 = 0
     }
 
     /// Ids of an open transaction.
@@ -68,6 +70,9 @@ package struct DedupWindow: Sendable {
     /// Time from which `expire` changes something; nil if it never does.
     var dueTime: Int64? { (evictedTime ?? periods.first?.lastTime).map { $0 + settings.milliseconds + 1 } }
 
+    /// Number of duplicates that have arrived since the window's oldest id, to within the length of a period.
+    package var recentDuplicateCount: Int64 { periods.reduce(0) { $0.saturatingAdding($1.duplicates) } }
+
     /// Serial of the next id.
     var nextSerial: Int64 { list.serials.upperBound }
 
@@ -86,9 +91,13 @@ package struct DedupWindow: Sendable {
     }
 
     mutating func add(_ group: LoggedIDs.Group, _ stamp: DedupStamp) {
-        let now = stamp.clock
+        if !group.originals.isEmpty { addOriginals(of: group, stamp) }
         duplicateCount &+= UInt64(group.duplicateCount)
-        if group.originals.isEmpty { return }
+        if !periods.isEmpty { periods[periods.count - 1].duplicates &+= Int64(group.duplicateCount) }
+    }
+
+    private mutating func addOriginals(of group: LoggedIDs.Group, _ stamp: DedupStamp) {
+        let now = stamp.clock
         let start = list.serials.upperBound
         let end = list.serials.upperBound + Int64(group.originals.count)
         for id in group.originals {
@@ -101,7 +110,8 @@ package struct DedupWindow: Sendable {
             index.insert(id.digest, serial: start + Int64(number), of: list)
         }
         if let last = periods.last, now - last.startTime <= settings.milliseconds / 128 {
-            periods[periods.count - 1] = Period(startTime: last.startTime, lastTime: now, end: end)
+            periods[periods.count - 1].lastTime = now
+            periods[periods.count - 1].end = end
         } else {
             periods.append(Period(startTime: now, lastTime: now, end: end))
         }
@@ -151,7 +161,9 @@ package struct DedupWindow: Sendable {
     func encode(into snapshot: inout SnapshotWriter) {
         list.encode(into: &snapshot)
         snapshot.writer.write(duplicateCount, cancelled, evictedTime, UInt32(periods.count))
-        for period in periods { snapshot.writer.write(period.startTime, period.lastTime, period.end) }
+        for period in periods {
+            snapshot.writer.write(period.startTime, period.lastTime, period.end, period.duplicates)
+        }
         snapshot.writer.write(UInt32(openRanges.count))
         for range in openRanges {
             snapshot.writer.write(range.producer, range.serials.lowerBound, Int64(range.serials.count))
@@ -166,7 +178,10 @@ package struct DedupWindow: Sendable {
         cancelled = try reader.read()
         evictedTime = try reader.read() as Bool ? try reader.count() : nil
         for _ in 0..<(try reader.uint32()) {
-            periods.append(Period(startTime: try reader.count(), lastTime: try reader.count(), end: try reader.count()))
+            periods.append(
+                Period(
+                    startTime: try reader.count(), lastTime: try reader.count(), end: try reader.count(),
+                    duplicates: try reader.count()))
         }
         let ends = [list.serials.lowerBound] + periods.map(\.end)
         guard ends.isAscending(<), ends.last == list.serials.upperBound else { throw .badValue("periods of ids", 0) }

@@ -41,6 +41,7 @@ extension BrokerState {
 
     private mutating func store(_ known: [CommittedOffset], of group: ByteString, by author: Principal) {
         if known.isEmpty { return }
+        if offsets.slot(group) == nil { countReturn(of: group) }
         let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
         let count = offsets[slot].offsets.count
         let leftOut = partitionsLeftOut(by: known, of: group)

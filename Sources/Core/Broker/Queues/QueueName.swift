@@ -85,3 +85,18 @@ extension QueueName {
         return digest.value
     }
 }
+
+extension QueueName {
+    /// Whether the name has 32 hexadecimal digits in a row, apart from hyphens.
+    var containsUUID: Bool {
+        var digits = 0
+        for byte in name where byte != UInt8(ascii: "-") {
+            digits = Character(Unicode.Scalar(byte)).isHexDigit ? digits + 1 : 0
+            if digits == 32 { return true }
+        }
+        return false
+    }
+
+    /// Whether the broker or a client has made the name up.
+    var isGenerated: Bool { name.hasPrefix(Self.generatedPrefix) || containsUUID }
+}

@@ -106,9 +106,23 @@ package struct QueueState: Equatable, Sendable {
 
     /// Whether the queue is meant to end with its clients, and so promises nothing about its messages.
     package var isTemporary: Bool {
-        session != nil || declaration.isAutoDelete
-            || !declaration.isDurable && declaration.argumentBytes > 0 && declaration.arguments["x-expires"] != nil
+        if session != nil || declaration.isAutoDelete { return true }
+        guard let expiry else { return false }
+        // nameko and oslo.messaging declare a durable reply queue for each process.
+        return !declaration.isDurable || expiry <= Self.maximumExpiryOfReplyQueue && declaration.name.containsUUID
     }
+
+    /// Whether it is no loss if the queue is deleted with its messages. A durable queue with a fixed name is often
+    /// auto-delete by mistake, and then loses its backlog when its only consumer restarts.
+    var mayEndWithMessages: Bool {
+        isTemporary && (!declaration.isDurable || session != nil || expiry != nil || declaration.name.isGenerated)
+    }
+
+    /// In milliseconds.
+    private static let maximumExpiryOfReplyQueue: Int64 = 3_600_000
+
+    /// Value of `x-expires`, in milliseconds; nil if the queue has none.
+    private var expiry: Int64? { declaration.argumentBytes > 0 ? declaration.arguments["x-expires"]?.integer : nil }
 
     /// Number of spans in the sets of offsets.
     var spanCount: Int { settled.spanCount + transactions.spanCount }

@@ -64,6 +64,11 @@ final class QueueMonitor {
         unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, context)
     }
 
+    func onReturned(_ message: QueueMessage, at exchange: QueueName, to publisher: UnroutableDrops.Publisher) {
+        guard unroutable.isLoss(message, at: exchange, context) else { return }
+        unroutable.addReturn(at: exchange, key: message.routingKey, publisher: publisher, context)
+    }
+
     /// Whether an expired message that is dropped is a request whose caller has noticed the timeout. The caller has set
     /// the expiration itself, and its reply queue ends with its connection.
     func hasOutlivedItsCaller(_ stored: StoredMessage, in queue: LeaderQueue) -> Bool {

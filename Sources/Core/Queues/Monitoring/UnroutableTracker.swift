@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Messages that one exchange has lost recently, because they reached no queue.
+/// Recent messages that have reached no queue from one exchange.
 package struct UnroutableDrops: Sendable {
     /// The client that has published a message.
     package struct Publisher: Equatable, Sendable {
@@ -22,6 +22,8 @@ package struct UnroutableDrops: Sendable {
     fileprivate static let maximumExamples = 3
 
     package let exchange: QueueName
+    /// Whether the messages went back to their publishers, which may or may not have noticed.
+    package let isReturned: Bool
     package fileprivate(set) var count: Int64 = 0
     /// The latest distinct routing keys, oldest first. `publisher` is nil for a delayed message.
     package fileprivate(set) var examples: [(key: ByteString, publisher: Publisher?)] = []
@@ -44,6 +46,7 @@ struct UnroutableTracker {
     private static let maximumWords = 4
 
     private var drops: [QueueName: UnroutableDrops] = [:]
+    private var returns: [QueueName: UnroutableDrops] = [:]
     /// Digests of the exchanges and routing keys that led to temporary queues which are deleted now.
     private var departed: (current: Set<UInt64>, previous: Set<UInt64>, since: Instant) = ([], [], .zero)
     private var audiences = AudienceCache()
@@ -108,8 +111,28 @@ struct UnroutableTracker {
     mutating func addLoss(
         at exchange: QueueName, key: ByteString?, publisher: UnroutableDrops.Publisher?, _ context: QueueContext
     ) {
-        guard !isFull || drops[exchange] != nil, !context.broker.isMuted(exchange, isExchange: true) else { return }
-        var entry = drops.removeValue(forKey: exchange) ?? UnroutableDrops(exchange: exchange)
+        let new = UnroutableDrops(exchange: exchange, isReturned: false)
+        Self.add(to: &drops, new, key: key, publisher: publisher, context)
+    }
+
+    /// Records a mandatory message that would otherwise have been a loss. Some libraries ignore returns by default.
+    mutating func addReturn(
+        at exchange: QueueName, key: ByteString, publisher: UnroutableDrops.Publisher, _ context: QueueContext
+    ) {
+        let new = UnroutableDrops(exchange: exchange, isReturned: true)
+        Self.add(to: &returns, new, key: key, publisher: publisher, context)
+    }
+
+    /// Counts one message. `new` is the entry to begin with, if the table has none for its exchange.
+    private static func add(
+        to table: inout [QueueName: UnroutableDrops], _ new: UnroutableDrops, key: ByteString?,
+        publisher: UnroutableDrops.Publisher?, _ context: QueueContext
+    ) {
+        let exchange = new.exchange
+        guard table.count < maximumExchanges || table[exchange] != nil,
+            !context.broker.isMuted(exchange, isExchange: true)
+        else { return }
+        var entry = table.removeValue(forKey: exchange) ?? new
         entry.count += 1
         entry.lastAt = context.now
         if publisher == nil { entry.includesDelayed = true }
@@ -118,18 +141,19 @@ struct UnroutableTracker {
             if entry.examples.count == UnroutableDrops.maximumExamples { entry.examples.removeFirst() }
             entry.examples.append((key, publisher))
         }
-        drops[exchange] = entry
+        table[exchange] = entry
     }
 
     mutating func prune(now: Instant) {
         drops = drops.filter { now - $0.value.lastAt < Self.quietTime }
+        returns = returns.filter { now - $0.value.lastAt < Self.quietTime }
         if now - departed.since >= Self.departedLifetime { departed = ([], departed.current, now) }
     }
 
-    /// Losses within `age`, sorted by exchange. Muted exchanges are left out.
+    /// Losses and then returns within `age`, each sorted by exchange. Muted exchanges are left out.
     func recent(within age: Duration?, _ context: QueueContext) -> [UnroutableDrops] {
         let broker = context.broker
-        return drops.values.sorted { $0.exchange < $1.exchange }.filter { entry in
+        return [drops, returns].flatMap { $0.values.sorted { $0.exchange < $1.exchange } }.filter { entry in
             let name = entry.exchange
             let exists = name.name.isEmpty || broker.routing[name] != nil
             return context.now - entry.lastAt < age ?? Self.quietTime && (exists || entry.includesDelayed)

@@ -76,11 +76,16 @@ final class HistoryResource: AdminHandler {
         guard let age = lag.milliseconds.map({ Duration.milliseconds($0) }), age >= ConsumptionState.usualDelay else {
             return []
         }
+        let isHeld = positions.contains { broker.partition($0.key).map { $0.lastStableOffset < $0.endOffset } == true }
+        let advice =
+            isHeld && !isReading
+            ? "An open transaction may be holding its consumers back; 'holdfast transaction list' shows it."
+            : remedy(for: name, at: positions)
         let notice = Alarm(
             code: .groupFallsBehind, subject: .init(kind: .group, name: name),
             text: "Group '\(name.abbreviated)' \(isReading ? "is falling behind" : "is making no progress"). "
                 + "\(lag.records) messages are waiting, the oldest for \(age.wholeSeconds) s.",
-            advice: "'holdfast group status' shows its members. " + remedy(for: name, at: positions))
+            advice: "'holdfast group status' shows its members. " + advice)
         return [notice]
     }
 

@@ -38,7 +38,7 @@ extension Command {
     static let alarmUnmute = muting("unmute", "unmute the warnings about a queue or an exchange")
 
     private static func muting(_ verb: String, _ summary: String) -> Command {
-        let names = ["queue", "exchange"].map { Flag($0, "NAME", "name of the \($0)") }
+        let names = ["queue", "exchange"].map { Flag($0, "NAME", "exact name of the \($0), not a pattern") }
         return Command(
             "alarm \(verb)", summary, flags: names + [.vhost] + Flag.cluster,
             examples: ["holdfast alarm \(verb) --queue jobs"]

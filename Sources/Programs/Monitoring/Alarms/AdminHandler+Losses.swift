@@ -36,7 +36,7 @@ extension AdminHandler {
 
     /// Whether a loss is notable and recent, and its queue is not muted. Each drop by a queue's limit is notable.
     func raisesAlarm(_ loss: RecentLosses.Entry) -> Bool {
-        guard isWithinAlarmTime(loss.lastAt), loss.kind.description.alarm != nil else { return false }
+        guard isWithinAlarmTime(loss.lastAt), loss.kind.codes.alarm != nil else { return false }
         switch loss.subject {
         case .queue(let number):
             guard let queue = broker.queue(ofTopic: number), !broker.isMuted(queue.declaration.name) else {
@@ -80,12 +80,12 @@ extension AdminHandler {
             subject = Alarm.Subject(kind: .transaction, name: name)
             if showsTopic(topic) { place = " in topic '\(topic)'" }
         }
-        return (subject, "\(subject.title)\(place) \(loss.kind.description.problem).")
+        return (subject, "\(subject.title)\(place) \(loss.kind.problem).")
     }
 
     private func alarm(for loss: RecentLosses.Entry, note: String) -> Alarm? {
-        guard let (subject, text) = describe(loss), let code = loss.kind.description.alarm else { return nil }
-        var advice = loss.kind.description.advice
+        guard let (subject, text) = describe(loss), let code = loss.kind.codes.alarm else { return nil }
+        var advice = loss.kind.advice
         switch loss.subject {
         case .queue:
             advice +=
@@ -137,72 +137,75 @@ extension ByteString {
 
 extension RecentLosses.Kind {
     private static let abortAdvice =
-        "Check that its producer has sent the records again. Flink does not if a "
-        + "checkpoint covers them: the web UI still shows them, marked as aborted."
+        "Check that its producer has sent the records again. One that commits offsets in its transactions does. "
+        + "Flink does not if a checkpoint covers them: the web UI still shows them, marked as aborted."
 
-    /// The alarm and the finding that report this kind. `problem` completes a sentence that begins with the subject.
-    /// A command raises no alarm, because whoever gave it knows its effect.
-    var description: (alarm: AlarmCode?, finding: Finding.Code?, problem: String, advice: String) {
+    /// The alarm and the finding that report this kind. A command raises no alarm, because whoever gave it knows its
+    /// effect.
+    var codes: (alarm: AlarmCode?, finding: Finding.Code?) {
+        switch self {
+        case .refused: (.queueRefuses, nil)
+        case .missed: (.groupMessagesDeleted, .missed)
+        case .skipped: (.groupSkipped, .skipped)
+        case .offsetsExpired, .returnedAfterExpiry: (nil, .offsetsExpired)
+        case .caughtUpAtExpiry: (nil, nil)
+        case .compacted: (.compactedEarly, .compacted)
+        // `Doctor` finds these three by the state of each queue and topic.
+        case .undeliverable, .dropped: (.queueDrops, nil)
+        case .failed: (.mostMessagesFail, nil)
+        case .queueExpired: (.queueDrops, .queueDrops)
+        case .purged, .deleted: (nil, .purged)
+        case .timedOut: (.transactionTimedOut, .transactionAborted)
+        case .aborted: (nil, .transactionAborted)
+        }
+    }
+
+    /// The rest of a sentence that begins with the subject.
+    var problem: String {
+        switch self {
+        case .refused: "has refused publishes because it is full"
+        case .missed: "has missed messages that retention, a limit or an operator deleted"
+        case .skipped: "has skipped records because a consumer started at the end of a partition"
+        case .offsetsExpired: "was idle for so long that its offsets have expired, with records still unread"
+        case .caughtUpAtExpiry: "was idle for so long that its offsets have expired"
+        case .returnedAfterExpiry:
+            "has returned after its offsets had expired. With auto.offset.reset=latest, it has skipped the records "
+                + "that arrived meanwhile"
+        case .compacted: "has missed older values of keys, because disk space was short and they were compacted"
+        case .undeliverable: "has dropped dead letters that had nowhere to go"
+        case .dropped: "is dropping messages: they expire, exceed its length limit or are rejected"
+        case .failed: "is dead-lettering most of its messages"
+        case .queueExpired: "has lost messages, and was deleted because it was unused for x-expires"
+        case .purged: "was purged"
+        case .deleted: "has lost messages, and was deleted"
+        case .timedOut: "has timed out and was aborted, so consumers of committed records will never get its records"
+        case .aborted: "was aborted by an operator, so consumers of committed records will never get its records"
+        }
+    }
+
+    var advice: String {
         switch self {
         case .refused:
-            (.queueRefuses, nil, "has refused publishes because it is full", "Consume from it, or raise its limit.")
-        case .missed:
-            (
-                .groupMessagesDeleted, .missed, "has missed messages that retention, a limit or an operator deleted",
-                "Speed up its consumers, or raise the retention. Deleting an unused group discards its backlog."
-            )
-        case .skipped:
-            (
-                .groupSkipped, .skipped, "has skipped records because a consumer started at the end of a partition",
-                "Set auto.offset.reset=earliest."
-            )
-        case .offsetsExpired:
-            (
-                nil, .offsetsExpired, "was idle for so long that its offsets have expired, with records still unread",
-                "Start its next consumer with auto.offset.reset=earliest, or it skips those records."
-            )
-        case .compacted:
-            (
-                .compactedEarly, .compacted,
-                "has missed older values of keys, because disk space was short and they were compacted",
-                "Speed up its consumers, enlarge the disks, or set min.compaction.lag.ms."
-            )
-        // `Doctor` finds these three by the state of each queue and topic.
-        case .undeliverable:
-            (
-                .queueDrops, nil, "has dropped dead letters that had nowhere to go",
-                "Bind a queue with room to its dead-letter exchange."
-            )
-        case .dropped:
-            (
-                .queueDrops, nil, "is dropping messages: they expire, exceed its length limit or are rejected",
-                "Start or fix its consumers, or give it a dead-letter exchange."
-            )
-        case .failed:
-            (
-                .mostMessagesFail, nil, "is dead-lettering most of its messages",
-                "Fix its consumers, and then redrive the dead letters."
-            )
-        case .queueExpired:
-            (
-                .queueDrops, .queueDrops, "has lost messages, and was deleted because it was unused for x-expires",
-                "Remove x-expires, or keep a consumer running."
-            )
-        case .purged: (nil, .purged, "was purged", "If an application does that when it starts, remove the call.")
+            "Consume from it, or raise its limit. A policy cannot raise a limit that is an argument of the queue."
+        case .missed: "Speed up its consumers, or raise the retention. Deleting an unused group discards its backlog."
+        case .skipped: "Set auto.offset.reset=earliest."
+        case .offsetsExpired, .caughtUpAtExpiry:
+            "Start its next consumer with auto.offset.reset=earliest, or it skips the unread records."
+        case .returnedAfterExpiry:
+            "To read them, use 'holdfast group reset-offsets'. Set auto.offset.reset=earliest, or raise "
+                + "offset-retention-minutes."
+        case .compacted: "Speed up its consumers, enlarge the disks, or set min.compaction.lag.ms."
+        case .undeliverable: "Bind a queue with room to its dead-letter exchange."
+        case .dropped: "Start or fix its consumers, or give it a dead-letter exchange with 'holdfast policy set'."
+        case .failed: "Fix its consumers, and then redrive the dead letters."
+        case .queueExpired: "Remove x-expires, or keep a consumer running."
+        case .purged: "If an application does that when it starts, remove the call."
         case .deleted:
-            (nil, .purged, "has lost messages, and was deleted", "Consume a queue's messages before its deletion.")
+            "Consume a queue's messages before its deletion. Auto-delete deletes it when its last consumer leaves."
         case .timedOut:
-            (
-                .transactionTimedOut, .transactionAborted,
-                "has timed out and was aborted, so consumers of committed records will never get its records",
-                Self.abortAdvice + " Set transaction.timeout.ms above the producer's longest downtime."
-            )
-        case .aborted:
-            (
-                nil, .transactionAborted,
-                "was aborted by an operator, so consumers of committed records will never get its records",
-                Self.abortAdvice
-            )
+            Self.abortAdvice + " If the producer resumes transactions after a restart, as Flink does, set "
+                + "transaction.timeout.ms and transaction-max-timeout-ms above its longest downtime."
+        case .aborted: Self.abortAdvice
         }
     }
 }

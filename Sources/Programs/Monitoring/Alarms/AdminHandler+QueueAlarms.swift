@@ -31,7 +31,7 @@ extension AdminHandler {
     /// Alarms of at most five exchanges.
     var unroutableAlarms: [Alarm] {
         let drops = replica.leader?.queues?.unroutableDrops(within: context.configuration.lossAlarmTime).drops
-        return (drops ?? []).prefix(5).map(Alarm.init)
+        return (drops ?? []).filter { !$0.isReturned }.prefix(5).map(Alarm.init)
     }
 
     /// At most five notices of each kind.
@@ -74,12 +74,16 @@ extension Alarm {
             ? "it was deleted while they were delayed"
             : "no queue matches the routing key\(examples.count == 1 ? "" : "s") \(examples.joined(separator: ", "))"
         let remedy = drops.exchange.name.isEmpty ? "declare the queue" : "bind a queue"
+        let returns =
+            drops.isReturned
+            ? "They are lost unless the publisher handles returns, which aio-pika and others do not by default."
+            : "With the mandatory flag, a publisher that handles returns gets such messages back."
+        let count = drops.count == 1 ? "1 message" : "\(drops.count) messages"
         self.init(
             code: .unroutable, subject: subject,
-            text: "The \(subject.label) has dropped \(drops.count == 1 ? "1 message" : "\(drops.count) messages"), "
-                + "because \(cause).",
-            advice: "Correct the routing key, or \(remedy). With the mandatory flag, the publisher gets such messages "
-                + "back. If they may be lost, use 'holdfast alarm mute'.")
+            text: "The \(subject.label) has \(drops.isReturned ? "returned" : "dropped") \(count), because \(cause).",
+            advice: "Correct the routing key, or \(remedy). \(returns) If messages with any key may be lost at this "
+                + "exchange, use 'holdfast alarm mute'.")
     }
 
     /// A client for a sentence, such as "client 'billing' (shop at 10.0.0.7)".

@@ -11,6 +11,7 @@ import HoldfastReports
 /// Finds where the cluster can lose messages. Each node reports its clients, and the leader adds the replicated state.
 package final class Doctor: AdminHandler {
     package static let nodePath: ByteString = "/node/findings"
+    private static let suspiciousDuplicatesPerID = 10
 
     package let context: AdminContext
 
@@ -35,10 +36,7 @@ package final class Doctor: AdminHandler {
                     AnySequence([clusterFindings, retentionFindings(for: caller)]),
                     AnySequence([heldBack(by: context.alarms.alarmsOfCluster(), for: caller)]),
                     cappedCopyFindings(manager),
-                    AnySequence(
-                        unroutable.drops.lazy.map {
-                            [Finding(.unroutable, Alarm($0).redacted(for: caller), lost: $0.count)]
-                        }),
+                    AnySequence(unroutable.drops.lazy.map { [Self.finding(of: $0, for: caller)] }),
                     AnySequence(groupConflicts.lazy.map { [Finding(.groupConflict, Alarm($0).redacted(for: caller))] }),
                     AnySequence(reported.lazy.map { Finding(decoding: $0).map { [$0] } ?? [] }),
                     AnySequence(broker.losses.recent.entries.lazy.map { self.findings(of: $0, for: caller) }),
@@ -90,6 +88,11 @@ package final class Doctor: AdminHandler {
         return found
     }
 
+    private static func finding(of drops: UnroutableDrops, for caller: AdminCaller) -> Finding {
+        let alarm = Alarm(drops).redacted(for: caller)
+        return drops.isReturned ? Finding(.returned, alarm) : Finding(.unroutable, alarm, lost: drops.count)
+    }
+
     private func heldBack(by alarms: [Alarm], for caller: AdminCaller) -> [Finding] {
         alarms.filter { $0.code.effect == .holdsMessages }.map { Finding(.heldBack, $0.redacted(for: caller)) }
     }
@@ -129,10 +132,10 @@ package final class Doctor: AdminHandler {
 
     private func findings(of loss: RecentLosses.Entry, for caller: AdminCaller) -> [Finding] {
         let seesTopic = { caller.sees(.topic, $0) }
-        guard let code = loss.kind.description.finding, let (subject, text) = describe(loss, showsTopic: seesTopic),
+        guard let code = loss.kind.codes.finding, let (subject, text) = describe(loss, showsTopic: seesTopic),
             subject.kind != .queue || !broker.isMuted(subject.queueName)
         else { return [] }
-        var finding = Finding(code: code, subject: subject, text: text, fix: loss.kind.description.advice)
+        var finding = Finding(code: code, subject: subject, text: text, fix: loss.kind.advice)
         if subject.kind == .queue { finding.lost = loss.lost }
         guard code == .missed || code == .skipped else { return isRecent(loss.lastAt) ? [finding] : [] }
         let shown = positions(ofGroup: subject.name).filter { seesTopic(broker.name(ofTopic: $0.key.topic) ?? "") }
@@ -148,7 +151,7 @@ package final class Doctor: AdminHandler {
         let recent = broker.losses.recent.entries.filter { isRecent($0.lastAt) }
         return RecentLosses.Kind.allCases.filter { kind in recent.count { $0.kind == kind } >= RecentLosses.maximumCount
         }
-        .compactMap(\.description.finding)
+        .compactMap(\.codes.finding)
     }
 
     private func isRecent(_ time: Int64?) -> Bool {
@@ -161,7 +164,7 @@ package final class Doctor: AdminHandler {
             if broker.isMuted(name) || name.belongsToForwarder { return [] }
             let isFallback = broker.isFallbackQueue(name, queue.declaration.arguments)
             let held = isFallback ? deadLetters(in: number, of: .init(queue: name), redrivenBy: "queue") : []
-            return held + drops(of: queue, manager)
+            return held + drops(of: queue, manager) + repeatedIDs(in: number, of: .init(queue: name))
         }
         guard let name = broker.name(ofTopic: number) else { return [] }
         var found =
@@ -173,7 +176,21 @@ package final class Doctor: AdminHandler {
             let text = "The \(subject.label) acknowledges records before they are on disk."
             found.append(Finding(code: .asyncFlush, subject: subject, text: text, fix: "Set holdfast.flush=sync."))
         }
-        return found
+        return found + repeatedIDs(in: number, of: .init(kind: .topic, name: name))
+    }
+
+    /// Reports far more duplicates than resending explains. The producer then gives different messages the same id.
+    private func repeatedIDs(in topic: UInt32, of subject: Alarm.Subject) -> [Finding] {
+        guard let window = broker.dedup[topic], window.count > 0, case let dropped = window.recentDuplicateCount,
+            dropped >= Self.suspiciousDuplicatesPerID * window.count
+        else { return [] }
+        let ids = window.count == 1 ? "a single message id" : "only \(window.count) message ids"
+        return [
+            Finding(
+                code: .repeatedIDs, subject: subject,
+                text: "The \(subject.label) has dropped \(dropped) acknowledged messages as duplicates of \(ids).",
+                fix: "If those messages were different, they are lost: give each its own id, and send them again.")
+        ]
     }
 
     /// Reports dead letters in a queue or topic that the broker has created, and that the user may not know of.
@@ -196,16 +213,17 @@ package final class Doctor: AdminHandler {
         let reasons = DropReason.allCases.filter { $0 != .purged && queue.losses.dropped[$0] != nil }.map(\.rawValue)
         let cause =
             limits.isEmpty
-            ? "has dropped messages (\(reasons.joined(separator: ", ")))"
-            : "drops messages because of \(limits.joined(separator: " and "))"
+            ? "has recently dropped messages (\(reasons.joined(separator: ", ")))"
+            : "drops messages because of \(limits.joined(separator: " and ")), and no dead-letter queue gets them"
         let remedy =
             limits == ["expires"]
-            ? "Remove expires."
-            : "Give it a dead-letter-exchange and a routing key that reach another queue."
+            ? "Remove expires from its policy. If it is an argument, move to a new queue, and drain this one first: "
+                + "deleting it loses its messages."
+            : "It needs a dead-letter-exchange and a routing key that reach another queue. 'holdfast policy set' adds "
+                + "them to an existing queue."
         return [
             Finding(
-                code: .queueDrops, subject: subject,
-                text: "The \(subject.label) \(cause), and no dead-letter queue gets them.",
+                code: .queueDrops, subject: subject, text: "The \(subject.label) \(cause).",
                 fix: remedy + " If its messages may be lost, use 'holdfast alarm mute'.",
                 lost: queue.losses.droppedCount - (queue.losses.dropped[.purged] ?? 0) - queue.losses.intended)
         ]

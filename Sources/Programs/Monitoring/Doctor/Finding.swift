@@ -19,6 +19,7 @@ package struct Finding: JSONConvertible {
             switch self {
             case .producer:
                 "Whether producers check each result, retry after an error, and use unique ids for deduplication. "
+                    + "Whether a broadcast was meant for a queue that is not bound yet. "
                     + "The oneway sends of RocketMQ's C++ and Python clients look like ordinary sends."
             case .sync: "Whether the disks keep synced data through a power failure."
             case .disk: "Whether the nodes share a disk, a host or a power supply."
@@ -37,8 +38,9 @@ package struct Finding: JSONConvertible {
         case refusedVersion = "refused-version"
         case tooManyItems = "too-many-items"
         case internalTopic = "internal-topic"
-        case refused, discarded, unroutable
+        case refused, discarded, unroutable, returned
         case transactionAborted = "transaction-aborted"
+        case repeatedIDs = "repeated-ids"
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
@@ -59,7 +61,7 @@ package struct Finding: JSONConvertible {
         var place: Place {
             switch self {
             case .acksZero, .noConfirms, .oneway, .refusedVersion, .refused, .discarded, .unroutable: .producer
-            case .transactionAborted: .producer
+            case .returned, .transactionAborted, .repeatedIDs: .producer
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
             case .queueDrops, .nearRetention, .missed, .compacted, .purged, .offsetsExpired: .retention

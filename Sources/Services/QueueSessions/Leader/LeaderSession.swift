@@ -430,10 +430,11 @@ final class LeaderSession {
 
     /// Counts a message that has reached no queue as dropped, unless its publisher gets it back.
     func countUnrouted(_ publication: Publication, _ options: PublishOptions) {
-        guard !options.contains(.mandatory) else { return }
-        if options.contains(.reply) { return manager.countLostReply(in: identity.host) }
+        let isReturned = options.contains(.mandatory)
+        if options.contains(.reply) { return isReturned ? () : manager.countLostReply(in: identity.host) }
         let client = UnroutableDrops.Publisher(
             name: identity.clientName, user: identity.client.user, host: identity.client.host)
+        if isReturned { return manager.countReturn(publication, in: identity.host, to: client) }
         manager.countUnroutable(publication, in: identity.host, from: client)
     }
 

@@ -53,6 +53,12 @@ struct LossReportTests {
         #expect(try lostKeys == (isLoss ? ["wrong"] : []))
     }
 
+    @Test func aReturnIsNotedWithoutALoss() throws {
+        try client.call(.publish("m", to: "typo", isMandatory: true), .publish("m", to: "amq.gen-1", isMandatory: true))
+        #expect(try lostKeys == ["typo"] && manager.unroutableDrops().drops.map(\.isReturned) == [true])
+        #expect(broker.losses.queues.dropped[.unroutable] == nil)
+    }
+
     @Test func aReplyToACallerThatHasGoneIsNoLoss() throws {
         let caller = try cluster.connect()
         try caller.declare("replies", .exclusive)
@@ -116,6 +122,34 @@ struct LossReportTests {
         try client.call(.publish("a", "b", to: "idle"))
         cluster.nodes.run(milliseconds: 2_000)
         #expect(losses == [.queueExpired] && broker.losses.recent.entries.map(\.lost) == [2])
+    }
+
+    @Test(
+        arguments: [
+            ("rpc.reply-shop-0b9e6f0c-7a52-4f0e-9d55-3c1e8a7b2d46", 300_000, true),
+            ("reply_0b9e6f0c7a524f0e9d553c1e8a7b2d46", 1_800_000, true),
+            ("orders.0b9e6f0c-7a52-4f0e-9d55-3c1e8a7b2d46", 86_400_000, false), ("orders", 300_000, false),
+        ] as [(String, Int32, Bool)])
+    func aDurableQueueOfOneProcessIsTemporary(queue: String, expires: Int32, isTemporary: Bool) throws {
+        try client.declare(queue, .durable, ["x-expires": .int32(expires)])
+        #expect(try manager.droppingLimits(of: name(ByteString(queue))) == (isTemporary ? [] : ["expires"]))
+    }
+
+    @Test(arguments: [true, false]) func aDurableAutoDeleteQueueLosesItsBacklog(isDurable: Bool) throws {
+        try client.declare("orders", isDurable ? [.durable, .autoDelete] : .autoDelete)
+        try client.call(.publish("a", "b", to: "orders"))
+        let worker = try cluster.connect()
+        try worker.call(.consume("orders"))
+        worker.disconnect()
+        cluster.nodes.run(milliseconds: 1_000)
+        #expect(broker.number(ofQueue: name("orders")) == nil && losses == (isDurable ? [.deleted] : []))
+    }
+
+    @Test func messagesThatExpireIntoAMissingExchangeAreNoRisk() throws {
+        try client.declare("w", .durable, ["x-message-ttl": .int32(10), "x-dead-letter-exchange": .text("missing")])
+        try client.call(.publish("a", to: "w"))
+        cluster.nodes.run(milliseconds: 1_000)
+        #expect(try manager.droppingLimits(of: name("w")) == [] && broker.number(ofQueue: name("dlq.w")) != nil)
     }
 
     @Test func harmlessClientsPushOutNoRealOne() throws {
