@@ -44,6 +44,8 @@ private final class ScheduledLog {
         for _ in 0..<2000 { turn() }
     }
 
+    func sendCommand() { scheduler.onCommand(at: time) }
+
     func turn() {
         now += 500
         while let entry = entries.first, entry.commit <= now {
@@ -130,6 +132,27 @@ private final class ScheduledLog {
         (log.delay, small.pause) = (2_000, 2_500_000)
         log.measure(after: 7)
         #expect(small.committedBytes > 0 && small.longest <= 8_000)
+    }
+
+    @Test func oneMessageOfMediumSizeAtATimeIsNoBulk() {
+        let (bulk, medium) = (Client(size: 64_000), Client(size: 20_000, inFlight: 1))
+        let log = ScheduledLog([bulk, medium])
+        (log.bytesPerMicrosecond, log.delay) = (60, 5_000)
+        log.measure(after: 3)
+        #expect(medium.committedBytes > 0)
+        #expect(medium.longest <= 30_000)
+    }
+
+    @Test func aCommandShortensTheWindowForASecond() {
+        let log = ScheduledLog([Client(size: 64_000)])
+        log.delay = 4_000
+        log.measure()
+        let open = log.windowBytes
+        log.sendCommand()
+        log.turn()
+        #expect(log.windowBytes < open / 4)
+        log.measure()
+        #expect(log.windowBytes > open / 2)
     }
 
     @Test func largeRequestsGetNoLargerShare() {

@@ -100,6 +100,9 @@ package final class Leader {
         scheduler.admit(bytes, of: flow, appliedIndex: machine.appliedIndex, openIndex: openEntryIndex, log)
     }
 
+    /// Call this when a client waits for a command. Bulk producers then leave little in its way.
+    package func onClientCommand() { scheduler.onCommand(at: context.clock.now) }
+
     /// Lets waiting clients write, as far as the window has room.
     package func giveTurns() {
         guard hasTurns else { return }

@@ -12,6 +12,8 @@ package final class WriteFlow {
         var index: UInt64 = 0
         /// Number of bytes that the client may still write in this round, even if the window is full.
         var allowance = 0
+        /// Number of bytes that the client has written in this round.
+        var written = 0
         var isBulk = false
         var isWaiting = false
     }
@@ -23,10 +25,11 @@ package final class WriteFlow {
     package init() {}
 }
 
-/// Tells whether any client is making only small writes. It samples one client's round at a time.
+/// Tells whether any client makes only small writes, or sends commands. It samples one client's round at a time.
 private struct SmallClients {
     /// Time for which a bulk write marks its client as a bulk producer.
     static let bulkTime = Duration.seconds(1)
+    private static let commandTime = Duration.seconds(1)
     private static let holdTimes = Duration.milliseconds(250)...Duration.seconds(10)
 
     /// A client whose current round began with a small write. That may be the first of a burst.
@@ -34,14 +37,20 @@ private struct SmallClients {
     /// The latest small round, and the time of the latest one of any other client.
     private var last: (flow: WriteFlow, at: Instant)?
     private var otherSeenAt: Instant?
+    /// Time until which a command counts. It does not follow the pauses, or each consumer's periodic offset commit
+    /// would keep the window short for good.
+    private var hasCommandUntil = Instant.zero
     /// Time for which small clients count as present after a write. It covers three of their recent pauses.
     private var holdTime = holdTimes.lowerBound
 
     /// A bulk producer's first batch is often small, so the latest client counts only until it makes a bulk write.
     func arePresent(at now: Instant) -> Bool {
+        if now < hasCommandUntil { return true }
         guard let last, let seenAt = last.at < last.flow.isBulkUntil ? otherSeenAt : last.at else { return false }
         return now - seenAt < holdTime
     }
+
+    mutating func onCommand(at now: Instant) { hasCommandUntil = now + Self.commandTime }
 
     mutating func onApplied(_ index: UInt64, at now: Instant) {
         guard let flow = candidate, flow.round.index <= index else { return }
@@ -105,6 +114,12 @@ struct WriteScheduler {
         quantumLimits = quantum...max(quantum, settings.maximumEntryBytes)
     }
 
+    /// Number of bytes in one round above which a client is a bulk producer.
+    private var producerBytes: Int { quantumLimits.lowerBound }
+
+    /// Call this for a client's command, such as an offset commit. It waits for the window, as a small write does.
+    mutating func onCommand(at now: Instant) { smallClients.onCommand(at: now) }
+
     var waitingCount: Int { waiting.count }
 
     /// Number of uncommitted bytes from which bulk writes wait. Without small clients, two large writes always fit, so
@@ -122,8 +137,8 @@ struct WriteScheduler {
             round = WriteFlow.Round(term: term, index: openIndex, allowance: smallBytes)
             if smallClients.candidate == nil, now >= flow.isBulkUntil { smallClients.candidate = flow }
         }
+        if round.written + bytes > producerBytes { flow.isBulkUntil = now + SmallClients.bulkTime }
         if bytes > round.allowance {
-            flow.isBulkUntil = now + SmallClients.bulkTime
             guard waiting.isEmpty, fits(bytes, into: room(log())) else {
                 round.isWaiting = true
                 waiting.append((flow, bytes))
@@ -133,6 +148,7 @@ struct WriteScheduler {
             round.isBulk = true
         }
         round.allowance -= bytes
+        round.written += bytes
         if round.isBulk { bulkIndex = .max }
         return true
     }
@@ -161,7 +177,7 @@ struct WriteScheduler {
         var room = room(log)
         while let (flow, bytes) = waiting.first, fits(bytes, into: room) {
             waiting.removeFirst()
-            flow.isBulkUntil = now + SmallClients.bulkTime
+            if bytes > producerBytes || now < flow.isBulkUntil { flow.isBulkUntil = now + SmallClients.bulkTime }
             quantum = min(max(quantum - quantum / 16, bytes, quantumLimits.lowerBound), quantumLimits.upperBound)
             flow.round = .init(term: term, index: log.openIndex, allowance: max(bytes, quantum), isBulk: true)
             room = (room.bytes - flow.round.allowance, false)

@@ -285,6 +285,7 @@ final class QueueLog: CommitWaiter {
                 guard case .appended = result else { fatalError("QueueLog: \(result) in term \(leader.term)") }
                 for part in update.parts where part.queue.hasPriorities { rememberPriority(of: part) }
             case .command(let command, let author, _):
+                leader.onClientCommand()
                 let outcome = leader.propose(command, by: author, isReserved: true, waiter: self, ticket: 0)
                 guard case .appended = outcome else { fatalError("QueueLog: \(outcome) for \(command)") }
             }

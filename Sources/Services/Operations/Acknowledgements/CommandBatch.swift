@@ -76,6 +76,7 @@ package final class CommandBatch: CommitWaiter {
                 continue
             }
             let ticket = UInt64(position)
+            replica.leader?.onClientCommand()
             if case .transactions(.end(let end)) = command {
                 onProposed(position, replica.leader?.endTransaction(end, waiter: self, ticket: ticket))
             } else {
