@@ -177,6 +177,8 @@ package protocol DiskQueue: AnyObject {
     func read(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)
     /// Runs a short blocking job on the reader thread, for example a search in an index file. Then delivers `.job`.
     func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
+    /// Like `lookUp`, on a thread that serves only the searches of clients.
+    func lookUpForClient(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Like `read`, for a client. Clients have their own threads, so that a replay delays no catch-up and no repair.
     /// Cached reads do not queue behind reads from the disk.
     func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)

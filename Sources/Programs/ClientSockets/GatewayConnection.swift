@@ -110,6 +110,7 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
     package func abort(reason: String) { connection.close(.closedLocally(reason)) }
 
     package var queuedBytes: Int { connection.queuedBytes }
+    package var encryptedBytes: Int { connection.encryptedBytes }
     package var writtenBytes: Int? { connection.transmittedBytes() }
     package var hasUnreadInput: Bool { connection.hasUnreadInput }
     package var hasClientClosed: Bool { connection.isOpen && connection.hasPeerClosed }

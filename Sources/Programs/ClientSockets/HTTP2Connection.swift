@@ -147,6 +147,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2H
     }
 
     package var queuedBytes: Int { connection.queuedBytes + (session?.unsentBytes ?? 0) }
+    package var encryptedBytes: Int { connection.encryptedBytes }
     package var hasUnreadInput: Bool { session?.heldBytes ?? 0 > 0 || connection.hasUnreadInput }
     package var hasClientClosed: Bool { connection.isOpen && connection.hasPeerClosed }
     package var clientHost: ByteString { ByteString(HostLimit.host(of: connection.peer)) }

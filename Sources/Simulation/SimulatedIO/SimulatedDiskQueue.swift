@@ -145,6 +145,10 @@ package final class SimulatedDiskQueue: DiskQueue {
 
 /// The simulated reader serves clients, too.
 extension SimulatedDiskQueue {
+    package func lookUpForClient(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
+        lookUp(job, token: token)
+    }
+
     package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
         read(file, offset: offset, count: count, token: token)
     }

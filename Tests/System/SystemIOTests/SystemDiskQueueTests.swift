@@ -338,6 +338,28 @@ import Testing
         #expect(clients[4].received == content)
     }
 
+    /// The table of open files is locked here, so each file range waits as it would for a slow disk.
+    @Test(arguments: [false, true]) func fileRangesThatWaitDelayNoOtherOutput(isPeer: Bool) throws {
+        let bench = try Bench(directory.path + "/d")
+        let file = try bench.disk.open("segment", .createNew)
+        try bench.disk.write(file, offset: 0, [ByteSlice([1, 2, 3])])
+        var own = settings()
+        own.isPeer = isPeer
+        let servers = try [settings(), own].map { try TestServer(loop: bench.loop, $0, files: bench.queue) }
+        defer { for server in servers { server.close() } }
+        let clients = try [0, 0, 0, 1].map { try RawClient(port: servers[$0].port) }
+        #expect(turn(bench.loop) { servers.map(\.recorders.count) == [3, 1] })
+        bench.disk.table.withLock { _ in
+            for recorder in servers[0].recorders { recorder.connection?.send(file: file, offset: 0, length: 3) }
+            bench.loop.turn(maximumWait: .zero)
+            servers[1].recorders[0].connection?.send(ByteSlice(randomBytes(100_000, seed: 26)))
+            #expect(turn(bench.loop) { bench.loop.senders?.sentBytes ?? 0 > 0 })
+            #expect(servers[0].recorders.allSatisfy { $0.connection?.bytesSent == 0 })
+        }
+        #expect(turn(bench.loop) { servers[0].recorders.allSatisfy { $0.connection?.bytesSent == 3 } })
+        withExtendedLifetime(clients) {}
+    }
+
     /// Each job that needs the disk blocks here, as a replay would.
     @Test func readsThatWaitForTheDiskDelayNeitherCachedOnesNorReplication() throws {
         let bench = try Bench(directory.path + "/d")
@@ -351,12 +373,14 @@ import Testing
             }
             bench.queue.readRecords(job, token: UInt64(token))
         }
+        let index = BinarySemaphore()
+        bench.queue.lookUpForClient({ _ in index.wait() }, token: 9)
         bench.queue.readRecords({ _ in }, token: 10)
         bench.queue.read(file, offset: 0, count: 3, token: 11)
         #expect(turn(bench.loop) { bench.completions.count >= 2 } && bench.completions.count == 2)
-        for gate in gates { gate.signal() }
+        for gate in gates + [index] { gate.signal() }
         bench.queue.readRecords(file, offset: 1, count: 5, token: 12)
-        #expect(turn(bench.loop) { bench.completions.count == 8 })
+        #expect(turn(bench.loop) { bench.completions.count == 9 })
         #expect(
             bench.completions.contains { if case .read(12, let bytes) = $0 { bytes.array == [2, 3] } else { false } })
     }

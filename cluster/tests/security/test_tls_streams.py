@@ -5,11 +5,24 @@ import os
 import random
 import socket
 import ssl
+from pathlib import Path
 
 import pytest
 
 from holdfast_cluster.certificates import SSL, secure_options
-from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
+from holdfast_cluster.testing.clusters import total_metric
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import (
+    FETCH,
+    NO_ERROR,
+    PRODUCE,
+    Connection,
+    batch,
+    create_topic,
+    fetch_body,
+    produce_body,
+    read_produce,
+)
 
 
 @pytest.fixture(scope="module")
@@ -49,6 +62,32 @@ def test_records_arrive_unchanged_from_memory_and_from_files(node, version):
         for offset in (0, 270):
             found, expected = (one.fetch("t", 0, offset, max_bytes=16 << 20)[2] for one in (secure, plain))
             assert len(found) > 8 << 20 and hash(found) == hash(expected)
+
+
+def bytes_in_the_kernel(client):
+    """Bytes for `client` that the node has written to its socket, and that the client has not read."""
+    port = f":{client.socket.getsockname()[1]:04X}"
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    sending = sum(int(row[4].partition(":")[0], 16) for row in rows if row[2].endswith(port))
+    return sending + sum(int(row[4].partition(":")[2], 16) for row in rows if row[1].endswith(port))
+
+
+@pytest.mark.slow
+def test_encrypted_records_for_a_client_that_does_not_read_count_as_memory(node):
+    size, encrypted = 900_000, 11 * 16_384
+    with Connection(node.kafka_port) as plain, connect(node) as deaf:
+        deaf.api_versions()
+        for _ in range(16):
+            assert plain.produce("t", 0, batch([bytes(size)]))[0] == NO_ERROR
+        response = len(plain.fetch("t", 0, 0, max_bytes=16 << 20)[2])
+        deaf.send(deaf.frame(FETCH, 4, fetch_body("t", 0, 0, max_bytes=16 << 20)))
+
+        def is_counted():
+            in_kernel = bytes_in_the_kernel(deaf)
+            unread = total_metric(node.cluster, "holdfast_unread_answer_bytes")
+            return in_kernel > 0 and response + encrypted <= unread + in_kernel < response + 3 * encrypted
+
+        wait_until(is_counted, 30, "the node to count the encrypted copy")
 
 
 @pytest.mark.slow

@@ -228,9 +228,10 @@ package final class PartitionReader {
     private func lookUp(_ segment: StoredSegment, for waiter: OffsetIndexWaiter) {
         context.metrics.indexLookUps += 1
         let partition = waiter.partition
-        storage.lookUp({ (disk: any Disk) throws(DiskError) in
+        let job = { @Sendable (disk: any Disk) throws(DiskError) in
             try OffsetIndexJobs.lookUp(on: disk, segment: segment, partition: partition)
-        }) { [unowned self] result in
+        }
+        storage.lookUp(job, isForClient: true) { [unowned self] result in
             if result.failure?.lacksDescriptors == true { return waiter.respond(nil) }
             offsetIndexLookedUp(result: result.value ?? nil, in: segment, for: waiter)
         }
@@ -253,13 +254,13 @@ package final class PartitionReader {
         build(current, for: waiter)
     }
 
-    /// Makes index rows from the segment's entries, on the reader thread: consumers must not wait for background jobs.
+    /// Makes index rows from the segment's entries, on a reader thread: consumers must not wait for background jobs.
     private func build(_ segment: StoredSegment, for waiter: OffsetIndexWaiter) {
         let range = OffsetIndexes.Range(segment)
         if !offsetIndex.hasWaiters(for: range), offsetIndex.isUnreadable(segment) { return waiter.respond(nil) }
         guard offsetIndex.add(waiter, for: range) else { return }
         let build = OffsetIndexBuilder(segment: segment)
-        storage.lookUp(build.make) { [unowned self] result in
+        storage.lookUp(build.make, isForClient: true) { [unowned self] result in
             if let failure = result.failure { buildFailed(build, failure) }
             for waiter in offsetIndex.takeWaiters(for: range) {
                 let found = build.offsetIndex.value?.slices(of: waiter.partition)

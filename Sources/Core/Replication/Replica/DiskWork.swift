@@ -12,7 +12,7 @@ struct DiskWork {
     /// Pending reads and jobs. They complete in any order.
     private var reads: [UInt64: ReadContinuation] = [:]
     private var jobs: [UInt64: JobContinuation] = [:]
-    private var nextToken: UInt64 = 1
+    private(set) var nextToken: UInt64 = 1
 
     /// Whether no write is in progress.
     var isIdle: Bool { batches.isEmpty }

@@ -85,8 +85,9 @@ package final class Storage {
 
     /// Runs `operations` after all earlier ones.
     func submit(_ operations: [DiskOperation], then completed: @escaping () -> Void = {}) {
-        writes.onSubmitted(at: context.ticks)
-        disk.submit(operations, token: work.addBatch(completed))
+        let token = work.addBatch(completed)
+        writes.onSubmitted(token, at: context.ticks)
+        disk.submit(operations, token: token)
     }
 
     /// Runs `operations`, then stops the node with `fault`. The node ignores all messages meanwhile.
@@ -109,14 +110,18 @@ package final class Storage {
     /// Reads `count` bytes of a file. The result is nil if the read fails.
     package func readBytes(_ file: DiskFile, offset: UInt64, count: Int, then completed: @escaping (ByteSlice?) -> Void)
     {
-        reads.onSubmitted(at: context.ticks)
-        disk.read(file, offset: offset, count: count, token: work.addRead(completed))
+        disk.read(file, offset: offset, count: count, token: addRead(completed))
     }
 
     /// Like `readBytes`, for a client. See `DiskQueue.readRecords`.
     package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, then done: @escaping (ByteSlice?) -> Void) {
-        reads.onSubmitted(at: context.ticks)
-        disk.readRecords(file, offset: offset, count: count, token: work.addRead(done))
+        disk.readRecords(file, offset: offset, count: count, token: addRead(done))
+    }
+
+    private func addRead(_ done: @escaping (ByteSlice?) -> Void) -> UInt64 {
+        let token = work.addRead(done)
+        reads.onSubmitted(token, at: context.ticks)
+        return token
     }
 
     /// Runs a job that reads for a client. It may run twice, and its last result counts.
@@ -124,7 +129,7 @@ package final class Storage {
         _ job: @escaping @Sendable (any FileReader) -> Value, then done: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        disk.readRecords({ result.value = job($0) }, token: addLookUp(result, done))
+        disk.readRecords({ result.value = job($0) }, token: addJob(timedBy: \.reads) { done(result.outcome($0)) })
     }
 
     /// Reads one entry. The result is nil if the entry cannot be read or is damaged.
@@ -150,10 +155,8 @@ package final class Storage {
         reportsFailure: Bool = true, then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        jobs.onSubmitted(at: context.ticks)
         queuedJobs.append(kind)
-        let token = work.addJob { [unowned self] failure in
-            jobs.onFinished(at: context.ticks)
+        let token = addJob(timedBy: \.jobs) { [unowned self] failure in
             queuedJobs.removeFirst()
             if failure == nil { record(nil, of: kind) }
             if let failure, reportsFailure, !(failure.isMissing && log.isDeletedSegment(failure.path)) {
@@ -176,24 +179,26 @@ package final class Storage {
         }
     }
 
-    /// Runs a short blocking job on the reader thread. Unlike `run`, it reports no event if the job fails.
+    /// Runs a short blocking job on a reader thread. Unlike `run`, it reports no event if the job fails.
     package func lookUp<Value: Sendable>(
-        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value,
+        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, isForClient: Bool = false,
         then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        let token = addLookUp(result, completed)
-        disk.lookUp({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
+        let token = addJob(timedBy: \.reads) { completed(result.outcome($0)) }
+        let run = { @Sendable (disk: any Disk) throws(DiskError) in result.value = try job(disk) }
+        if isForClient { disk.lookUpForClient(run, token: token) } else { disk.lookUp(run, token: token) }
     }
 
-    /// Returns the token of a job that counts as a read.
-    private func addLookUp<Value>(_ result: JobResult<Value>, _ done: @escaping (Result<Value, DiskError>) -> Void)
-        -> UInt64
-    {
-        reads.onSubmitted(at: context.ticks)
+    /// Returns the token of a new job.
+    private func addJob(
+        timedBy timer: ReferenceWritableKeyPath<Storage, StallTimer>, _ done: @escaping (DiskError?) -> Void
+    ) -> UInt64 {
+        let token = work.nextToken
+        self[keyPath: timer].onSubmitted(token, at: context.ticks)
         return work.addJob { [unowned self] failure in
-            reads.onFinished(at: context.ticks)
-            done(result.outcome(failure))
+            self[keyPath: timer].onFinished(token, at: context.ticks)
+            done(failure)
         }
     }
 
@@ -202,9 +207,7 @@ package final class Storage {
         _ job: @escaping @Sendable () -> Value, _ completed: @escaping (Value) -> Void
     ) {
         let result = JobResult<Value>()
-        computations.onSubmitted(at: context.ticks)
-        let token = work.addJob { [unowned self] _ in
-            computations.onFinished(at: context.ticks)
+        let token = addJob(timedBy: \.computations) { _ in
             guard let value = result.value else { fatalError("a computation ended without a result") }
             completed(value)
         }
@@ -214,12 +217,12 @@ package final class Storage {
     // MARK: Completions
 
     func onBatchFinished(_ token: UInt64) {
-        writes.onFinished(at: context.ticks)
+        writes.onFinished(token, at: context.ticks)
         work.endBatch(token)()
     }
 
     func onRead(_ token: UInt64, _ bytes: ByteSlice?) {
-        reads.onFinished(at: context.ticks)
+        reads.onFinished(token, at: context.ticks)
         work.endRead(token)?(bytes)
     }
 

@@ -18,6 +18,8 @@ package protocol ClientConnection: AnyObject {
     func takeBufferedFrames() -> [ByteSlice]
     /// Number of bytes that are queued and not yet taken by the operating system.
     var queuedBytes: Int { get }
+    /// Memory that TLS needs in addition to `queuedBytes`, in bytes.
+    var encryptedBytes: Int { get }
     /// Number of bytes that the operating system has taken so far; nil if the connection never drops queued bytes.
     var writtenBytes: Int? { get }
     /// Whether input has arrived that the link has not got yet. This may take a system call.
@@ -37,6 +39,7 @@ extension ClientConnection {
     package func takeBufferedFrames() -> [ByteSlice] { [] }
     package func loginSucceeded() {}
     package func limitUnsent() {}
+    package var encryptedBytes: Int { 0 }
     package var writtenBytes: Int? { nil }
     package var hasUnreadInput: Bool { false }
     package var hasClientClosed: Bool { false }

@@ -167,7 +167,7 @@ package final class ClientLink {
     package func endBeforeConnection() {
         guard let connection else { return }
         hub.close(self)
-        count(unread: connection.queuedBytes)
+        count(unread: connection.queuedBytes + connection.encryptedBytes)
         guard chargedUnreadBytes > 0, responseBudget < 0 else { return }
         connection.abort(reason: "the user has exceeded its quota of unread-answer-bytes")
         count(unread: 0)
@@ -394,8 +394,9 @@ package final class ClientLink {
 
     /// Updates `unreadBytes`. Returns whether the backlog is so large that the link must stop reading.
     @discardableResult private func recount() -> Bool {
-        guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
-        count(unread: backlog.bytes + queued)
+        guard let backlog = session?.backlog, let connection else { return false }
+        let queued = connection.queuedBytes
+        count(unread: backlog.bytes + queued + connection.encryptedBytes)
         var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
         if unreadBytes > ClientLimits.guaranteedBytes, !quotaUsage.isAmple(.unreadResponses), responseBudget < 0 {
             limit = min(limit, ClientLimits.guaranteedBytes)

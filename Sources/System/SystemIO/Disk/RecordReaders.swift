@@ -12,11 +12,13 @@ final class RecordReaders: Sendable {
     private let disk: SystemDisk
     private let cached: WorkerPool
     private let cold: WorkerPool
+    private let indexes: WorkerPool
 
     init(_ disk: SystemDisk) throws(SystemError) {
         self.disk = disk
         cached = try WorkerPool("record-reader", threads: 1)
         cold = try WorkerPool("cold-reader", threads: Self.coldThreads)
+        indexes = try WorkerPool("index-reader", threads: 1)
     }
 
     /// Calls `done` with the result of the job's last run, on one of the threads.
@@ -30,7 +32,19 @@ final class RecordReaders: Sendable {
         }
     }
 
+    /// Runs a search in the indexes. Cached consumers need those, too, so it does not queue behind replays.
+    func search(
+        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void,
+        then done: @escaping @Sendable (DiskError?) -> Void
+    ) {
+        indexes.push { [disk] in
+            do throws(DiskError) { try job(disk) } catch { return done(error) }
+            done(nil)
+        }
+    }
+
     func shutDown() {
+        indexes.shutDown()
         cached.shutDown()
         cold.shutDown()
     }

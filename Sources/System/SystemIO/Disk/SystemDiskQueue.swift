@@ -91,6 +91,10 @@ package final class SystemDiskQueue: DiskQueue {
         reads.push(.job(Job(token: token, run: job)))
     }
 
+    package func lookUpForClient(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
+        recordReaders.search(job) { [completions] in completions.post(.job(token: token, $0)) }
+    }
+
     package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
         recordReaders.run({ Self.read(file, offset: offset, count: count, token: token, from: $0) }) {
             [completions] in completions.post($0)

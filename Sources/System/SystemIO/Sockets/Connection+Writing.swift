@@ -90,7 +90,9 @@ extension Connection: TurnFlushable {
     private func lendSocket() {
         guard let senders = loop.senders else { fatalError("connection \(id) has a file chunk and no sender threads") }
         isLent = true
-        senders.send(output.prefix(bytes: SenderPool.jobBytes), with: writer, id: id) { self.takeSocketBack($0) }
+        senders.send(output.prefix(bytes: SenderPool.jobBytes), with: writer, id: id, isPeer: settings.isPeer) {
+            self.takeSocketBack($0)
+        }
     }
 
     private func takeSocketBack(_ result: SenderPool.Result) {

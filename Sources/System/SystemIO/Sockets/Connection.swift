@@ -126,6 +126,12 @@ package final class Connection {
     /// Number of queued bytes that the operating system has not taken yet, including file ranges.
     package var queuedBytes: Int { output.count }
 
+    /// Upper bound of the memory for encrypted copies of queued bytes, in bytes. They outlast a write only if the
+    /// socket is full.
+    package var encryptedBytes: Int {
+        tls != nil && (isBlocked || isLent) ? min(output.count, TLSStream.batchBytes) : 0
+    }
+
     /// Maximum size of a frame, in bytes. A new value applies from the next frame on.
     package var maximumFrame: Int {
         get { assembler.maximumFrame }

@@ -42,6 +42,8 @@ struct OutputQueue: Sendable {
     /// The file range at the front of the queue; nil if the queue begins with bytes in memory.
     var headFile: FileChunk? { if case .file(let file)? = chunks.first { file } else { nil } }
 
+    var hasFile: Bool { chunks.contains { if case .file = $0 { true } else { false } } }
+
     /// A copy of the front of the queue, with about `bytes` bytes.
     func prefix(bytes: Int) -> OutputQueue {
         var front = OutputQueue()

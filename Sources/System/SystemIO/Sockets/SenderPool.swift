@@ -5,10 +5,14 @@ import HoldfastCSystem
 ///
 /// A connection lends its socket for one job, and keeps the bytes in its queue until the job reports them as sent. A
 /// job ends when the socket is full, so a client that does not read holds no thread.
+///
+/// Peers have their own threads, because their heartbeats wait for the job. So have file ranges, which can wait for the
+/// disk.
 package final class SenderPool {
     /// Number of bytes after which a job ends, so that one fast receiver does not keep a thread from the others.
     static let jobBytes = 4 << 20
     private static let maximumThreads = 16
+    private static let maximumPeerThreads = 4
 
     struct Result: Sendable {
         fileprivate let id: UInt64
@@ -21,21 +25,29 @@ package final class SenderPool {
     let minimumBytes: Int
     /// Number of bytes that the threads have sent.
     package private(set) var sentBytes: UInt64 = 0
-    private let threads: WorkerPool
+    private let forPeers: WorkerPool
+    private let forMemory: WorkerPool
+    private let forFiles: WorkerPool
     private var results: Mailbox<Result>?
     private var pending: [UInt64: (Result) -> Void] = [:]
 
     /// Starts the threads, and offers them to all connections of `loop`.
     @discardableResult package init(loop: EventLoop, cores: Int = Int(holdfast_usable_cores())) throws(SystemError) {
         minimumBytes = cores > 1 ? 64 << 10 : .max
-        threads = try WorkerPool("sender", threads: min(max(cores - 1, min(cores, 2)), Self.maximumThreads))
+        let count = min(max(cores - 1, min(cores, 2)), Self.maximumThreads)
+        forPeers = try WorkerPool("peer-sender", threads: min(count, Self.maximumPeerThreads))
+        forMemory = try WorkerPool("sender", threads: count)
+        forFiles = try WorkerPool("file-sender", threads: count)
         results = loop.makeMailbox { [weak self] in self?.finish($0) }
         loop.senders = self
     }
 
     /// Sends `output`, and then calls `done` on the loop. Until then, do not write to the socket or close it.
-    func send(_ output: OutputQueue, with writer: SocketWriter, id: UInt64, _ done: @escaping (Result) -> Void) {
+    func send(
+        _ output: OutputQueue, with writer: SocketWriter, id: UInt64, isPeer: Bool, _ done: @escaping (Result) -> Void
+    ) {
         pending[id] = done
+        let threads = isPeer ? forPeers : output.hasFile ? forFiles : forMemory
         threads.push { [results] in
             var rest = output
             var step = SocketWriter.Step.progressed
