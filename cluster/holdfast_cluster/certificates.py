@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import subprocess
 from pathlib import Path
+from typing import TypeVar, cast
 
 from holdfast_cluster.nodes import Node
+
+AnyNode = TypeVar("AnyNode", bound=Node)
 
 
 def openssl(folder: Path, *words: str) -> None:
@@ -77,7 +80,7 @@ def make_certificates(folder: Path, password: str | None = None) -> None:
 
 def make_node_certificates(folder: Path, nodes: int) -> None:
     """Makes ca.crt, and node-N.crt and node-N.key for the links between `nodes` nodes."""
-    folder.mkdir(exist_ok=True)
+    folder.mkdir(parents=True, exist_ok=True)
     signed = ("-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE")
     for name, options in (("ca", ()), *((f"node-{number}", signed) for number in range(1, nodes + 1))):
         openssl(
@@ -99,10 +102,10 @@ def make_node_certificates(folder: Path, nodes: int) -> None:
         )
 
 
-def encrypted_node(folder: Path) -> type[Node]:
+def encrypted_node(folder: Path, base: type[AnyNode] = Node) -> type[AnyNode]:
     """Type of a node whose links to other nodes use the files of `make_node_certificates`."""
 
-    class EncryptedNode(Node):
+    class EncryptedNode(base):
         def serve_command(self) -> list[str]:
             return [
                 *super().serve_command(),
@@ -114,7 +117,7 @@ def encrypted_node(folder: Path) -> type[Node]:
                 f"{folder}/node-{self.number}.key",
             ]
 
-    return EncryptedNode
+    return cast(type[AnyNode], EncryptedNode)
 
 
 def secure_options(folder: Path, *, needs_client: bool = True, has_plain_port: bool = True) -> tuple[str, ...]:

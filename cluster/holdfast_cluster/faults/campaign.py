@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from holdfast_cluster.certificates import encrypted_node, make_node_certificates
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import links, report, storage
 from holdfast_cluster.faults.catalogue import FAULTS, Fault, classes_of
@@ -189,6 +190,14 @@ class Campaign:
             return storage.VolatileStorage(program)
         return storage.PlainStorage()
 
+    def node_type(self, stage: str) -> type[PlacedNode]:
+        kind = NODE_TYPES.get(stage, PlacedNode)
+        if not self.arguments.peer_tls:
+            return kind
+        folder = default_root() / "faults-build" / "certificates"
+        make_node_certificates(folder, max(NODE_COUNTS.values()))
+        return encrypted_node(folder, kind)
+
     def open_stage(self, name: str, ports: Ports) -> Stage:
         rate = self.arguments.rate or default_rate(require_binary())
         kind = GrownStage if name == "grown" else Stage
@@ -200,7 +209,7 @@ class Campaign:
             ports,
             rate,
             NODE_COUNTS.get(name, 3),
-            NODE_TYPES.get(name, PlacedNode),
+            self.node_type(name),
         )
         try:
             stage.open()

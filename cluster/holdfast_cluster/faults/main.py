@@ -114,6 +114,7 @@ def add_broker_options(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="let disks report data as synced that is not: the power-loss classes must then fail",
     )
+    group.add_argument("--peer-tls", action="store_true", help="encrypt the links between the nodes")
     group.add_argument(
         "--proxy",
         action="store_true",

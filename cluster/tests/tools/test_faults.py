@@ -51,11 +51,11 @@ def known():
     return found
 
 
-def play(known, names, rounds=1):
+def play(known, names, rounds=1, options=()):
     """Plays each of these classes that can run here."""
     names = [name for name in names if known[name] is None]
     done = subprocess.run(
-        command("--brief", "--rounds", str(rounds), *(word for name in names for word in ("--only", name))),
+        command("--brief", *options, "--rounds", str(rounds), *(word for name in names for word in ("--only", name))),
         capture_output=True,
         text=True,
         timeout=890,
@@ -155,6 +155,11 @@ def test_classes_that_cannot_run_here_say_why(known):
     reasons = [f"{name}: {reason}" for name, reason in known.items() if reason is not None]
     if reasons:
         pytest.skip("; ".join(reasons))
+
+
+@pytest.mark.slow(seconds=15)
+def test_a_cut_passes_with_tls_between_the_nodes(known):
+    play(known, ["isolate-leader"], options=["--peer-tls"])
 
 
 @pytest.mark.long
