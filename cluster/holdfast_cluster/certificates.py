@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import subprocess
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import Any
 
 from holdfast_cluster.nodes import Node
-
-AnyNode = TypeVar("AnyNode", bound=Node)
 
 
 def openssl(folder: Path, *words: str) -> None:
@@ -102,8 +100,8 @@ def make_node_certificates(folder: Path, nodes: int) -> None:
         )
 
 
-def encrypted_node(folder: Path, base: type[AnyNode] = Node) -> type[AnyNode]:
-    """Type of a node whose links to other nodes use the files of `make_node_certificates`."""
+def encrypted_node(folder: Path, base: Any = Node) -> type[Any]:
+    """Subclass of the node type `base` whose links to other nodes use the files of `make_node_certificates`."""
 
     class EncryptedNode(base):
         def serve_command(self) -> list[str]:
@@ -117,7 +115,7 @@ def encrypted_node(folder: Path, base: type[AnyNode] = Node) -> type[AnyNode]:
                 f"{folder}/node-{self.number}.key",
             ]
 
-    return cast(type[AnyNode], EncryptedNode)
+    return EncryptedNode
 
 
 def secure_options(folder: Path, *, needs_client: bool = True, has_plain_port: bool = True) -> tuple[str, ...]:

@@ -284,7 +284,7 @@ def test_a_returned_message_is_a_finding_and_no_alarm(api):
         client.channel().basic_publish("amq.topic", "ordre.paid", b"x", mandatory=True)
     found = wait_until(lambda: findings(api, "amq.topic").get("returned"), SECONDS, "the finding")
     assert "'ordre.paid' from client 'ignores-returns'" in found["text"] and found["lost"] is None
-    assert "amq.topic" not in [one["name"] for one in alarms(api, "unroutable")]
+    assert "amq.topic" not in [one["subject"]["name"] for one in alarms(api, "unroutable")]
 
 
 def test_a_finding_is_accepted_by_its_name(cluster, api):
@@ -370,7 +370,7 @@ def test_a_constant_message_id_is_a_finding_and_a_resend_is_none(api, ids, is_fi
         channel.queue_declare(name, durable=True, arguments={"x-dedup-window-ms": 600_000})
         for number in range(90):
             channel.basic_publish("", name, b"x", pika.BasicProperties(message_id=str(number % ids)))
-        # A duplicate is confirmed before it is counted. The next entry of the log has the count.
+        # The log counts duplicates with the next stored message, at the latest.
         channel.basic_publish("", name, b"x", pika.BasicProperties(message_id="last"))
     texts = [one["text"] for one in findings(api, name).values()]
     expected = "The queue 'ids-1' has dropped 89 acknowledged messages as duplicates of only 2 message ids."
