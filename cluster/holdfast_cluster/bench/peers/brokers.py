@@ -128,8 +128,12 @@ class Kafka(Broker):
     def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         self.bootstrap = self.address or self.form(bench, cleanup)
         settings = {"min.insync.replicas": "2", **({"flush.messages": "1"} if self.syncs else {})}
-        layout = struct.pack(">ihii", 1, 3, 0, len(settings)) + b"".join(
-            wire.string(key) + wire.string(value) for key, value in settings.items()
+        # In a cluster of our own, node 1 leads all topics. A JVM that has only followed would be cold as a leader.
+        replicas = struct.pack(">ihi", 1, 3, 0) if self.address else struct.pack(">ih6i", -1, -1, 1, 0, 3, 1, 2, 3)
+        layout = (
+            replicas
+            + struct.pack(">i", len(settings))
+            + b"".join(wire.string(key) + wire.string(value) for key, value in settings.items())
         )
 
         def create(name):

@@ -89,6 +89,8 @@ def warm_up(bench: Bench, broker, create):
     end, target = time.monotonic() + bench.arguments.warm_up_seconds, new_topic(create)
     load(bench, broker, target, 100, "connections=16")
     while broker.runs_on_jvm and time.monotonic() < end:
+        # A new topic makes the JVM discard compiled code, and each measured load has one.
+        target = new_topic(create)
         for series in ("one", "connections"):
             load(bench, broker, target, *LOADS[series])
         if broker.protocol == "kafka":
