@@ -44,7 +44,7 @@ private final class ScheduledLog {
         for _ in 0..<2000 { turn() }
     }
 
-    func sendCommand() { scheduler.onCommand(at: time) }
+    func sendCommand() { scheduler.onCommand(appliedIndex: applied, at: time) }
 
     func turn() {
         now += 500
@@ -141,6 +141,14 @@ private final class ScheduledLog {
         log.measure(after: 3)
         #expect(medium.committedBytes > 0)
         #expect(medium.longest <= 30_000)
+    }
+
+    @Test func aCommandBeforeABurstDoesNotShortenItsWindow() {
+        let bulk = Client(size: 1_000_000)
+        let log = ScheduledLog([bulk])
+        log.sendCommand()
+        for _ in 0..<40 { log.turn() }
+        #expect(bulk.mostInFlight >= 2)
     }
 
     @Test func aCommandShortensTheWindowForASecond() {

@@ -101,7 +101,7 @@ package final class Leader {
     }
 
     /// Call this when a client waits for a command. Bulk producers then leave little in its way.
-    package func onClientCommand() { scheduler.onCommand(at: context.clock.now) }
+    package func onClientCommand() { scheduler.onCommand(appliedIndex: machine.appliedIndex, at: context.clock.now) }
 
     /// Lets waiting clients write, as far as the window has room.
     package func giveTurns() {

@@ -117,8 +117,11 @@ struct WriteScheduler {
     /// Number of bytes in one round above which a client is a bulk producer.
     private var producerBytes: Int { quantumLimits.lowerBound }
 
-    /// Call this for a client's command, such as an offset commit. It waits for the window, as a small write does.
-    mutating func onCommand(at now: Instant) { smallClients.onCommand(at: now) }
+    /// Call this for a client's command, such as an offset commit. It counts only if it waits behind bulk writes, so
+    /// that the creation of a topic does not slow the burst that follows.
+    mutating func onCommand(appliedIndex: UInt64, at now: Instant) {
+        if bulkIndex > appliedIndex { smallClients.onCommand(at: now) }
+    }
 
     var waitingCount: Int { waiting.count }
 
