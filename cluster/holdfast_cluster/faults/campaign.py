@@ -158,6 +158,8 @@ class Campaign:
         return 0
 
     def why_not(self, fault: Fault) -> str | None:
+        if self.arguments.peer_tls and "swap" in fault.needs:
+            return "the proxy cannot tell encrypted frames apart (--peer-tls)"
         network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
         for need in sorted(fault.needs - network.can):
             if need not in self.machine:
