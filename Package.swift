@@ -124,7 +124,7 @@ let tests: [Target] = [
     .testTarget(name: "SimulatorTests", dependencies: ["Simulator", "TestSupport"], exclude: ["Plans"]),
     .testTarget(name: "SpoolTests", dependencies: ["SpoolSimulator", "Lockstep"]),
     .testTarget(name: "ServerTests", dependencies: ["Server"]),
-    .testTarget(name: "TidyTests"),
+    .testTarget(name: "TidyTests", dependencies: ["TestSupport"]),
 ]
 
 let package = Package(

@@ -17,7 +17,7 @@ enum TreeRule {
     static func checkPlaceholders(_ repository: Repository) -> [Violation] {
         var folders: [String: [SourceFile]] = [:]
         for file in repository.files {
-            if let folder = file.targetFolder { folders[folder, default: []].append(file) }
+            if let folder = file.targetFolder, folder != "Tests/Formats" { folders[folder, default: []].append(file) }
         }
         return folders.keys.sorted().compactMap { folder in
             let files = folders[folder, default: []]

@@ -153,7 +153,7 @@ extension BrokerState {
             if let name { rememberReaders(ofTopic: topic, named: name) }
             forgetOffsets(ofTopic: topic, partitions: partitions)
             locks.remove(topic: topic)
-            subscriptions.remove(topic: topic)
+            for id in subscriptions.forget(topic: topic) { deleteSubscription(id) }
         }
         if case .configure(let topic, _, _) = command { deleteDisabledRemoteSegments(ofTopic: topic, &changes) }
         switch (command, result) {

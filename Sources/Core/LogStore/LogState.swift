@@ -70,6 +70,8 @@ struct LogState: Equatable, Sendable {
     var isKnownCopy = false
     /// See `LogStore.laterMembers`.
     var laterMembers: [UInt32] = []
+    /// See `LogStore.hasDiverged`.
+    var hasDiverged = false
 
     mutating func recordOldCopy() {
         isOldCopy = true
@@ -133,6 +135,7 @@ struct LogState: Equatable, Sendable {
         writer.uint8(isKnownCopy ? 1 : 0)
         writer.uint8(UInt8(laterMembers.count))
         for member in laterMembers { writer.uint32(member) }
+        writer.uint8(hasDiverged ? 1 : 0)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -191,6 +194,7 @@ struct LogState: Equatable, Sendable {
         let memberCount = try reader.uint8()
         guard memberCount <= maximumLaterMembers else { throw .badValue("later members", Int64(memberCount)) }
         for _ in 0..<memberCount { state.laterMembers.append(try reader.uint32()) }
+        state.hasDiverged = try reader.uint8() == 1
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

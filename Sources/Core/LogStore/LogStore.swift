@@ -113,6 +113,14 @@ package final class LogStore {
         return saveState()
     }
 
+    /// Whether the state that this node derives from the log differed from the majority's at the last comparison.
+    package var hasDiverged: Bool { state.hasDiverged }
+
+    package func save(hasDiverged: Bool) -> [DiskOperation] {
+        state.hasDiverged = hasDiverged
+        return saveState()
+    }
+
     /// Encoded generation of the cluster, in at most 128 bytes; empty for the first. This module does not interpret it.
     package var generation: [UInt8] { state.generation }
 

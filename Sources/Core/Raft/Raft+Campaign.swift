@@ -16,6 +16,8 @@ package enum CampaignBlocker: Hashable, Sendable {
     case damaged(from: LogIndex)
     /// The only snapshot was damaged. The member votes and acknowledges entries, but could not serve clients.
     case lacksState
+    /// See `NodeConditions.hasDiverged`.
+    case diverged
     /// This entry is known to be committed, and the log lacks it.
     case lacksCommit(LogIndex)
     case notVoter
@@ -29,6 +31,8 @@ package struct NodeConditions: Hashable, Sendable {
     package var isDiskStalled = false
     /// True if the log records another data directory for this node's id.
     package var isReplaced = false
+    /// True if the node's state differs from the majority's, so that another voter should lead.
+    package var hasDiverged = false
     /// True while the output `.oldCopy` may not be on disk yet.
     package var hasUnsavedRollback = false
     /// Followers whose appends still wait at the caller, so that a heartbeat would pass them.
@@ -58,6 +62,7 @@ extension Raft {
         if receiving != nil { return .receivingSnapshot }
         if let damagedFrom { return .damaged(from: damagedFrom) }
         if lacksState { return .lacksState }
+        if conditions.hasDiverged { return .diverged }
         if loadedState.index > log.last { return .lacksCommit(loadedState.index) }
         // A copy that has led alone may have a log that looks newer, although it lacks committed entries.
         for peer in reports.received where trust == .rolledBack {
@@ -104,6 +109,7 @@ extension CampaignBlocker: CustomStringConvertible {
         case .receivingSnapshot: "it is receiving a snapshot"
         case .damaged(let index): "its log is damaged at entry \(index)"
         case .lacksState: "its snapshot is damaged"
+        case .diverged: "its state differs from that of the majority"
         case .lacksCommit(let index): "its log lacks the committed entry \(index)"
         case .notVoter: "it is not a voter"
         }

@@ -59,7 +59,8 @@ extension BrokerView {
 
     /// Whether the group's consumers acknowledge each message by itself.
     package func isShareGroup(_ group: ByteString) -> Bool {
-        broker.subscriptions.has(group: group) && record(ofGroup: group)?.kind?.subscriptionKind != nil
+        (broker.subscriptions.has(group: group) || broker.hasEmptyShareGroup(group))
+            && record(ofGroup: group)?.kind?.subscriptionKind != nil
     }
 
     // MARK: Transactions

@@ -34,8 +34,13 @@ package struct ClientIdentity: Hashable, Sendable {
     package let host: ByteString
     /// Listener that the client uses. The client is told the addresses of other nodes' listeners with the same name.
     package let listener: ClientListener
+    /// Password or access key with which the client has logged in; nil if it has used neither.
+    package let credential: CredentialVersion?
 
-    package init(principal: Principal, host: ByteString, listener: ClientListener) {
+    package init(
+        principal: Principal, host: ByteString, listener: ClientListener, credential: CredentialVersion? = nil
+    ) {
+        self.credential = credential
         self.principal = principal
         self.host = host
         self.listener = listener
@@ -56,7 +61,7 @@ package struct ClientIdentity: Hashable, Sendable {
 
 extension ClientIdentity: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsAuthentication)
+        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsAuthentication, credential)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -65,5 +70,6 @@ extension ClientIdentity: BinaryCodable {
         listener = ClientListener(
             name: try ClientListener.name(from: &reader), usesTLS: try reader.read(),
             needsAuthentication: try reader.read())
+        credential = try CredentialVersion?(from: &reader)
     }
 }

@@ -31,12 +31,13 @@ package struct Grant {
     /// Whether the client still has the permission. If it has not, this counts and logs a refusal.
     package var isValid: Bool {
         if isByVirtualHost, permissions.allow(operation, onQueueOf: name) { return true }
-        return permissions.areUnlimited || rulesVersion == permissions.broker.acls.changedAt
-            || !permissions.mustRefuse(operation, type, name)
+        return isCurrent || !permissions.mustRefuse(operation, type, name)
     }
 
     /// Whether the grant holds without a look at the rules. A caller that keeps a grant replaces it when this is false.
-    package var isCurrent: Bool { permissions.areUnlimited || rulesVersion == permissions.broker.acls.changedAt }
+    package var isCurrent: Bool {
+        permissions.areUnlimited || !permissions.isLockedOut && rulesVersion == permissions.broker.acls.changedAt
+    }
 
     /// Error unless this is a valid grant for `operation` on the topic with this number.
     package func refusal(_ operation: AclOperation, onTopic number: UInt32) -> BrokerError? {

@@ -109,7 +109,7 @@ extension Permissions {
     }
 
     private func permission(in host: ByteString) -> VirtualHostPermission? {
-        broker.accounts.permission(of: client.user, in: host)
+        isLockedOut ? nil : broker.accounts.permission(of: client.user, in: host)
     }
 
     private func isTopic(_ name: ByteString) -> Bool {

@@ -18,7 +18,10 @@ package final class Permissions {
     /// The client's link; nil if there is none, or once it has ended.
     package var link: (any PermissionsDelegate)?
     package let client: ClientIdentity
-    package let areUnlimited: Bool
+    /// Whether no access rule applies to the client's user.
+    private let isExempt: Bool
+    /// Last result of `isLockedOut`, and `Broker.accessIndex` at that time.
+    private var lockout: (accessIndex: UInt64, isLockedOut: Bool)?
     /// Whether these are `Authorizer.nodePermissions`, on this node or on the one that has sent a call.
     package let isNode: Bool
     /// Quota usage for the memory of the client's requests; nil for the node itself.
@@ -36,15 +39,29 @@ package final class Permissions {
         self.link = link
         let settings = authorizer.settings
         isNode = client.principal == .cluster
-        areUnlimited =
+        isExempt =
             !settings.isEnforced || client.principal == .cluster
             || settings.superUsers.contains(client.principal) && !client.isAnonymousOnSecuredPort
     }
 
     var broker: Broker { authorizer.broker }
 
+    package var areUnlimited: Bool { isExempt && !isLockedOut }
+
+    /// Whether the client's password or access key was revoked after its login. It then has no permission at all, even
+    /// as a super user. Its connection is closed, too, but a node that was cut off may still have requests from it.
+    package var isLockedOut: Bool {
+        guard let credential = client.credential else { return false }
+        let index = authorizer.node.replica.accessIndex
+        if let lockout, lockout.accessIndex == index { return lockout.isLockedOut }
+        let isLockedOut = !broker.isCurrent(credential, of: client.user)
+        lockout = (index, isLockedOut)
+        return isLockedOut
+    }
+
     package func allow(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
-        if areUnlimited { return true }
+        if isLockedOut { return false }
+        if isExempt { return true }
         let isAllowed = decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
             authorizer.allows($0.authorize($1, by: client.principal, at: client.host))
         }
@@ -65,14 +82,17 @@ package final class Permissions {
     package var isAdministrator: Bool { allow(.alter, .cluster, AclResource.clusterName) }
 
     /// Whether the client may publish with the `user-id` of another user. The name that a guest claims does not count.
-    package var allowImpersonating: Bool { broker.accounts.hasTag("impersonator", user: client.user) }
+    package var allowImpersonating: Bool { !isLockedOut && broker.accounts.hasTag("impersonator", user: client.user) }
 
     /// Whether the client may use and end what belongs to `owner`.
-    package func allowActing(for owner: Principal?) -> Bool { owner == client.principal || isAdministrator }
+    package func allowActing(for owner: Principal?) -> Bool {
+        owner == client.principal && !isLockedOut || isAdministrator
+    }
 
     /// Whether a rule explicitly denies the operation. The mere lack of an allowing rule does not count.
     package func deny(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
-        if areUnlimited { return false }
+        if isLockedOut { return true }
+        if isExempt { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
             $0.denies($1, by: client.principal, at: client.host)
         }
@@ -147,7 +167,8 @@ package final class Permissions {
 
     /// Whether the access rules let the client write to at least one topic. The topic need not exist.
     package var allowWritingSomewhere: Bool {
-        if areUnlimited || authorizer.settings.allowsWithoutACL { return true }
+        if isLockedOut { return false }
+        if isExempt || authorizer.settings.allowsWithoutACL { return true }
         return broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
     }
 }

@@ -47,6 +47,8 @@ package final class LeaderProxy {
         var queues: ProxyPipe?
         /// Whether the gateways have got `onProxyConnected` for this connection.
         var isAnnounced = false
+        /// Whether this node has caught up with the leader's users and permissions since it has connected.
+        var isAccessCurrent = false
     }
 
     /// Maximum number of `serve` calls in one turn of the event loop. Each moves about one window of each pipe.
@@ -162,16 +164,22 @@ package final class LeaderProxy {
     }
 
     /// Runs a call on the leader. A node's calls begin there in order, and are retried until they have a response. The
-    /// error is `timedOut` at the deadline, and `unreadable` if the leader does not know the call.
+    /// error is `timedOut` at the deadline, and `levelTooLow` if some nodes may not know the call.
     package func call<Call: LeaderCall>(
         _ call: Call, for usage: QuotaUsage? = nil, deadline: Instant,
         completion: @escaping (Result<Call.Response, OperationError>) -> Void
     ) {
+        guard supports(Call.level) else {
+            return completion(.failure(.refused(.levelTooLow(needed: Call.level, current: replica.broker.level))))
+        }
         calls.add(Call.id, call.proxyPayload, for: usage, deadline: deadline) {
             completion($0.flatMap { Call.Response.decode(proxyPayload: $0) })
         }
         connect()
     }
+
+    /// Whether every node understands the messages of `level`.
+    func supports(_ level: ClusterLevel) -> Bool { level == .first || level <= replica.broker.level }
 
     /// Sets the handler for the leader's notifications of one kind. A notification that cannot be decoded counts as
     /// lost.
@@ -232,7 +240,9 @@ package final class LeaderProxy {
     // MARK: Events
 
     var status: ProxyStatus {
-        ProxyStatus(appliedIndex: replica.appliedIndex, hasWaitingReaders: clock.now < hasReadersUntil, time: clock.now)
+        ProxyStatus(
+            appliedIndex: replica.appliedIndex, accessIndex: replica.accessIndex,
+            hasWaitingReaders: clock.now < hasReadersUntil, time: clock.now)
     }
 
     func markDue() { hasWork = true }
@@ -275,14 +285,24 @@ package final class LeaderProxy {
         guard let pipes, pipes.calls.isEstablished else { return }
         if !pipes.isAnnounced {
             self.pipes?.isAnnounced = true
-            for writer in writers.all { writer.failAbandoned() }
             for observer in server.observers { observer.onProxyConnected() }
         }
         let now = clock.now
-        writers.send(over: pipes.appends, replica, now: now)
+        if confirmAccess(with: pipes) { writers.send(over: pipes.appends, replica, now: now) }
         calls.send(over: pipes.calls, now: now)
         pipes.appends.flush()
         pipes.calls.flush()
+    }
+
+    /// Whether appends may leave. Only this node checks their permissions, and it may have been cut off while a user
+    /// was locked out. So after it has connected, it first applies the leader's last change of users and permissions.
+    private func confirmAccess(with pipes: Pipes) -> Bool {
+        if pipes.isAccessCurrent { return true }
+        let needed = pipes.calls.peer == replica.node ? 0 : pipes.calls.peerStatus?.value.accessIndex
+        guard let needed, replica.appliedIndex >= needed else { return false }
+        self.pipes?.isAccessCurrent = true
+        for writer in writers.all { writer.failAbandoned() }
+        return true
     }
 
     private func openQueuePipe() {

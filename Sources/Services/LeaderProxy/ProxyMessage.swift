@@ -25,6 +25,8 @@ enum BatchOutcome: Equatable {
 /// State that both ends of a `ProxyPipe` send regularly.
 struct ProxyStatus: Equatable {
     let appliedIndex: UInt64
+    /// See `Broker.accessIndex`.
+    let accessIndex: UInt64
     /// Whether the sender's clients wait for new records.
     let hasWaitingReaders: Bool
     /// Reading of the sender's monotonic clock.
@@ -53,6 +55,16 @@ enum ProxyMessage: Equatable {
         case .append(_, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes), .notification(_, let bytes):
             bytes
         case .find, .outcome, .failure, .status, .session: nil
+        }
+    }
+
+    /// Lowest cluster level at which the message may be sent. A call or a notification also has a level of its own.
+    var level: ClusterLevel {
+        switch self {
+        case .session(let message): message.level
+        case .append, .find, .outcome(_, .stored), .outcome(_, .notStored), .outcome(_, .exceedsQuota),
+            .outcome(_, .unconfirmed), .call, .response, .failure, .notification, .status:
+            .first
         }
     }
 
@@ -98,7 +110,7 @@ extension ProxyMessage {
             writer.write(Kind.events, client, events)
         case .session(.allAttached): writer.write(Kind.allAttached)
         case .status(let status):
-            writer.write(Kind.status, status.appliedIndex, status.hasWaitingReaders, status.time)
+            writer.write(Kind.status, status.appliedIndex, status.accessIndex, status.hasWaitingReaders, status.time)
         }
     }
 
@@ -129,7 +141,8 @@ extension ProxyMessage {
         case .status:
             self = .status(
                 ProxyStatus(
-                    appliedIndex: try reader.read(), hasWaitingReaders: try reader.read(), time: try reader.read()))
+                    appliedIndex: try reader.read(), accessIndex: try reader.read(),
+                    hasWaitingReaders: try reader.read(), time: try reader.read()))
         }
     }
 }

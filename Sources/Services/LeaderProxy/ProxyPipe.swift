@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
@@ -118,6 +119,9 @@ final class ProxyPipe: SessionPipe {
     func write(_ message: ProxyMessage) {
         guard isOpen else { return }
         if let twin { return twin.enqueue(message) }
+        guard supports(message.level) else {
+            fatalError("a proxy message of level \(message.level) is sent at level \(proxy.replica.broker.level)")
+        }
         let start = writer.count
         let payload = message.payload ?? .empty
         writer.uint32(0)
@@ -131,6 +135,8 @@ final class ProxyPipe: SessionPipe {
     func write(_ message: SessionMessage) {
         if let twin { twin.enqueue(ofSessions: message) } else { write(ProxyMessage.session(message)) }
     }
+
+    func supports(_ level: ClusterLevel) -> Bool { proxy.supports(level) }
 
     func markDue() { proxy.markDue() }
 

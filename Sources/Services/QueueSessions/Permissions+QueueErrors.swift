@@ -12,6 +12,13 @@ extension Permissions {
         throw .accessRefused(isExchange ? .exchange(name) : .queue(name), user: client.user, needs: action.operation)
     }
 
+    /// Throws if the client is locked out. This also stops operations that need no permission, such as direct replies.
+    func requireLogin() throws(QueueError) {
+        guard isLockedOut else { return }
+        auditRefusal("use", "a revoked login")
+        throw .lockedOut(user: client.user)
+    }
+
     /// Throws if a rule explicitly denies `delete`. Such a rule also forbids consuming, which removes messages, and
     /// unbinding, which keeps messages from arriving.
     func requireNoDenialOfDelete(on name: QueueName, isExchange: Bool = false) throws(QueueError) {

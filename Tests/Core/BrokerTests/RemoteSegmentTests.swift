@@ -78,6 +78,16 @@ private struct Tiered {
 }
 
 struct RemoteSegmentTests {
+    /// Remote segments are never rewritten, so every later build must read this object.
+    @Test func theRemoteSegmentsOfLevel1KeepTheirLayout() throws {
+        var tiered = try Tiered()
+        let (segment, object) = try tiered.build(0..<50)
+        for golden in try FormatFiles.samples("level-1/remote-segment", present: [object]) {
+            let found = RemoteSegmentIndex.describe(golden, as: segment.id, storedIndex: segment.storedIndex)
+            #expect(found?.key == tiered.key && found?.segment == segment && golden == object)
+        }
+    }
+
     // MARK: Format
 
     @Test func theIndexFindsAndVerifiesEachRow() throws {

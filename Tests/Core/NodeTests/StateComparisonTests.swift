@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
@@ -9,10 +10,11 @@ import Testing
 @testable import HoldfastReplication
 
 @Suite struct StateComparisonTests {
-    private func begin(count: Int = 3) throws -> (SimulatedCluster, Writer) {
+    private func begin(seed: UInt64 = 27, interval: Duration = .milliseconds(200)) throws -> (SimulatedCluster, Writer)
+    {
         var settings = NodeSettings()
-        settings.comparisonInterval = .milliseconds(200)
-        let cluster = try SimulatedCluster(count: count, seed: 27, settings: settings)
+        settings.comparisonInterval = interval
+        let cluster = try SimulatedCluster(count: 3, seed: seed, settings: settings)
         let writer = try Writer(cluster)
         cluster.run(milliseconds: 100)
         return (cluster, writer)
@@ -63,10 +65,62 @@ import Testing
         let leader = try #require(cluster.leader)
         let odd = isLeader ? leader : try follower(in: cluster)
         changeState(of: odd)
+        if isLeader { cluster.run(milliseconds: 1_000) }
         try writer.produce((0..<80).map { "record \($0)" })
         let found = findings(cluster)
         let expected = StateDifference(outvoted: [odd.id])
         #expect(found == [expected, expected, expected])
+        #expect(cluster.leader != nil && cluster.leader?.id != odd.id)
+    }
+
+    private func serves(_ member: SimulatedCluster.Member) -> Bool { member.node?.replica.leader != nil }
+
+    /// With `hasLongerLog`, the other survivor lacks a committed entry, and cannot be elected without it.
+    @Test(arguments: 1...2 as ClosedRange<UInt64>, [false, true])
+    func aDivergedNodeNeverServes(seed: UInt64, hasLongerLog: Bool) throws {
+        let (cluster, writer) = try begin(seed: seed)
+        let leader = try #require(cluster.leader)
+        let odd = try follower(in: cluster)
+        let sound = try #require(cluster.members.first { $0 !== leader && $0 !== odd })
+        changeState(of: odd)
+        cluster.run(milliseconds: 1_000)
+        #expect(leader.node?.replica.transferLeadership(to: odd.id) != .started)
+        if hasLongerLog {
+            cluster.crash(sound, losesPower: false)
+            try writer.produce(["only on two nodes"])
+        }
+        let commit = try #require(leader.node?.replica.appliedIndex)
+        cluster.crash(leader, losesPower: false)
+        if hasLongerLog { try cluster.start(sound) }
+        let isLed = cluster.run(until: { serves(sound) || serves(odd) })
+        #expect(isLed && serves(sound) && sound.node?.replica.appliedIndex ?? 0 > commit)
+    }
+
+    @Test func aNodeRemembersThatItHasDivergedUntilItAgreesAgain() throws {
+        let (cluster, _) = try begin()
+        let odd = try follower(in: cluster)
+        changeState(of: odd)
+        cluster.run(milliseconds: 1_000)
+        for member in cluster.members { cluster.crash(member, losesPower: true) }
+        try cluster.start(odd)
+        #expect(findings(cluster) == [StateDifference(outvoted: [odd.id])])
+
+        // The node has no snapshot, so it builds its state from the log again.
+        for member in cluster.members where member !== odd { try cluster.start(member) }
+        let isCleared = cluster.run(until: { odd.node?.replica.comparison.hasDiverged == false })
+        cluster.run(milliseconds: 1_000)
+        #expect(isCleared && cluster.leader?.node?.replica.transferLeadership(to: odd.id) == .started)
+    }
+
+    /// The period of a large state is many minutes.
+    @Test func aNewLeaderIsComparedAtOnce() throws {
+        let (cluster, _) = try begin(interval: .hours(1))
+        let odd = try follower(in: cluster)
+        changeState(of: odd)
+        #expect(cluster.leader?.node?.replica.transferLeadership(to: odd.id) == .started)
+        cluster.run(milliseconds: 2_000)
+        #expect(odd.node?.replica.comparison.hasDiverged == true && !serves(odd))
+        #expect(cluster.members.contains(where: serves))
     }
 
     @Test(.slow) func theVerdictOutlivesTheLeaderAndEndsWithTheRepair() throws {

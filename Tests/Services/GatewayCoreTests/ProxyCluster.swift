@@ -28,11 +28,23 @@ extension GatewayHub {
 struct Note: LeaderCall, LeaderNotification {
     typealias Response = UInt32
     static let id: CallID = 900
+    static let level = ClusterLevel.first
     let text: String
 
     init(_ text: String) { self.text = text }
     init(from reader: inout ByteReader) throws(DecodeError) { text = try reader.read() }
     func encode(into writer: inout ByteWriter) { writer.write(text) }
+}
+
+/// Call of a later build.
+struct LaterCall: LeaderCall {
+    typealias Response = EmptyResponse
+    static let id: CallID = 901
+    static let level = ClusterLevel.test
+
+    init() {}
+    init(from reader: inout ByteReader) {}
+    func encode(into writer: inout ByteWriter) {}
 }
 
 /// Gateway that records the events of its node's proxy. Its sessions append each frame to the topic "t".

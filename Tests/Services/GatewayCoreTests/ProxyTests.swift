@@ -192,6 +192,14 @@ struct ProxyTests {
         #expect(nodes.gateway(follower).events.prefix(3) == ["connected", "notification hello", "connected"])
     }
 
+    @Test func aCallOfALaterLevelIsNotSent() throws {
+        let nodes = try ProxyCluster()
+        let hub = nodes.hub(try nodes.follower())
+        var error: OperationError?
+        hub.proxy.call(LaterCall(), deadline: .distantFuture) { if case .failure(let found) = $0 { error = found } }
+        #expect(error == .refused(.levelTooLow(needed: .test, current: .first)))
+    }
+
     /// Schedule 8.
     @Test func aStreamThatWasOvertakenIsRefused() throws {
         let nodes = try ProxyCluster()

@@ -17,7 +17,7 @@ import re
 import statistics
 import subprocess
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from holdfast_cluster.arguments import positive
@@ -122,8 +122,8 @@ def edits(patch, lines_of):
         yield path, numbers[first], numbers[last] + 1 if last >= first else numbers[first], new[head : len(new) - tail]
 
 
-def planted_files() -> dict[str, str]:
-    """Files that differ from the sources when all defects are planted, as {path: text}."""
+def patched_files(applied: Iterable[Path]) -> dict[str, str]:
+    """Files that differ from the sources after the patches, as {path: text}."""
     originals, changes = {}, []
 
     def lines_of(path):
@@ -131,16 +131,22 @@ def planted_files() -> dict[str, str]:
             originals[path] = (REPOSITORY / path).read_text(encoding="utf-8").split("\n")
         return originals[path]
 
-    for _, patch in sorted(patches().items()):
+    for patch in applied:
         changes += edits(patch, lines_of)
     # From the end, so that earlier positions stay right.
     for path, start, end, new in sorted(changes, key=lambda change: change[:3], reverse=True):
         originals[path][start:end] = new
+    return {path: "\n".join(lines) for path, lines in originals.items()}
+
+
+def planted_files() -> dict[str, str]:
+    """Files that differ from the sources when all defects are planted, as {path: text}."""
+    files = patched_files(patch for _, patch in sorted(patches().items()))
     switch = DEFECTS.with_name("Planted.swift").read_text()
-    return {path: "\n".join(lines) for path, lines in originals.items()} | {
+    return files | {
         f"{folder}/Planted.swift": switch
         for folder in module_folders().values()
-        if any(path.startswith(f"{folder}/") for path in originals)
+        if any(path.startswith(f"{folder}/") for path in files)
     }
 
 

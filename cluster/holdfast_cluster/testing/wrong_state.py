@@ -59,4 +59,3 @@ def make_state_differ(cluster, node):
     for path in snapshots_with(node, RIGHT):
         path.write_bytes(edited(path.read_bytes(), RIGHT, WRONG))
     node.start()
-    cluster.wait_ready(60)

@@ -96,6 +96,9 @@ def test_fields_that_monitors_read(api, node):
     assert 0 < row["mem_used"] < row["mem_limit"]
     _, headers, _ = api.exchange("GET overview", Authorization="")
     assert headers["WWW-Authenticate"] == 'Basic realm="RabbitMQ Management"'
+    api("PUT vhosts/brief")
+    status, headers, _ = api.exchange("DELETE vhosts/brief")
+    assert (status, headers["Content-Type"]) == (204, None)
 
 
 def test_a_backslash_is_an_ordinary_character(api, node):

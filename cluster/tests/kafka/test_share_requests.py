@@ -204,6 +204,8 @@ def test_tools_describe_reset_and_delete_a_group_through_a_follower(cluster, mem
     assert tool.offsets() == [(7, 3), (0, 0)]
     assert member("b").share_fetch().acquired == [(7, 9, 1)]
     assert tool.checked(DELETE_OFFSETS, name, [(name,)])[0][0][2] == 0 and tool.offsets() == []
+    assert tool.state() == "Empty" and listed("share") == [("share", "Empty", "share")]
+    assert tool.call(DELETE_GROUPS, [name]) == [[(name, 0)]] and listed("share") == []
     assert reset((0, 0)) == [0] and listed("share") == [("share", "Empty", "share")]
     assert [tool.call(DELETE_GROUPS, [name])[0][0][1] for _ in range(2)] == [0, GROUP_ID_NOT_FOUND]
     assert listed("share") == []

@@ -2,6 +2,7 @@
 
 import pytest
 
+from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import leader_and_followers, metric
 from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
@@ -29,11 +30,16 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
     wait_until(lambda: [(one["node"], one["level"]) for one in alarms(odd)] == [(odd.number, "red")], 60, "the alarm")
     assert not has_agreed(odd)
 
-    cluster.change("transfer", "--to", odd.number)
-    wait_until(lambda: any("cluster transfer" in one["advice"] for one in alarms(odd)), 60, "advice for a leader")
-    healthy = next(node for node in cluster.nodes if node is not odd)
-    cluster.change("transfer", "--to", healthy.number)
-    assert [one["node"] for one in alarms(healthy)] == [odd.number]
+    with pytest.raises(ClusterError, match="different state from the majority"):
+        cluster.change("transfer", "--to", odd.number)
+    # After a restart beside only one other node, no majority could tell which state is right.
+    healthy, third = (node for node in cluster.nodes if node is not odd)
+    cluster.kill_all()
+    odd.start()
+    healthy.start()
+    wait_until(lambda: healthy.ready() and cluster.leader() is healthy, 60, "a leader with the right state")
+    assert not odd.ready() and [one["node"] for one in alarms(odd)] == [odd.number]
+    third.start()
 
     cluster.reseed(odd)
     wait_until(lambda: has_agreed(odd) and not alarms(healthy), 30, "equal states")

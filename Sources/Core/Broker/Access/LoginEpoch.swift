@@ -34,7 +34,42 @@ extension AccessTable {
     }
 }
 
+/// Identifies the credential with which a client has logged in, so that any node can tell whether it was revoked.
+package enum CredentialVersion: Hashable, Sendable {
+    /// `epoch` is `LoginEpoch.index`.
+    case password(epoch: UInt64)
+    case accessKey(checksum: UInt32)
+}
+
+extension CredentialVersion: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .password(let epoch): writer.write(false, epoch)
+        case .accessKey(let checksum): writer.write(true, checksum)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        self = try reader.read() as Bool ? .accessKey(checksum: try reader.read()) : .password(epoch: try reader.read())
+    }
+}
+
 extension Broker {
-    /// The user's `LoginEpoch`; nil if there is no such user.
-    package func loginEpoch(of user: ByteString) -> UInt64? { state.access.epochs[user]?.index }
+    /// The user's current password; nil if there is no such user.
+    package func passwordVersion(of user: ByteString) -> CredentialVersion? {
+        state.access.epochs[user].map { .password(epoch: $0.index) }
+    }
+
+    /// The user's current access key; nil if the user has none.
+    package func accessKeyVersion(of user: ByteString) -> CredentialVersion? {
+        accessKey(of: user).map { .accessKey(checksum: CRC32C.checksum($0)) }
+    }
+
+    /// Whether a login with this credential is still valid.
+    package func isCurrent(_ credential: CredentialVersion, of user: ByteString) -> Bool {
+        switch credential {
+        case .password: credential == passwordVersion(of: user)
+        case .accessKey: credential == accessKeyVersion(of: user)
+        }
+    }
 }

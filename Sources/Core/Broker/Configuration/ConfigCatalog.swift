@@ -20,42 +20,47 @@ package enum ConfigCatalog {
     package static let ofTopics: [ConfigDefinition] = [
         ConfigDefinition(
             name: "cleanup.policy", type: .list, defaultValue: "delete", rule: .listOf(["delete", "compact"]),
+            level: .first,
             documentation: """
                 How old records are removed: delete applies retention, and compact keeps the latest record of each \
                 key. Both can be combined; an empty value disables both.
                 """),
         ConfigDefinition(
             name: "delete.retention.ms", type: .long, defaultValue: "86400000", rule: .integer(0...Int64.max),
+            level: .first,
             documentation: """
                 Minimum time that a compacted topic keeps tombstones. They are kept at most twice as long.
                 """),
         ConfigDefinition(
             name: "flush.messages", type: .long, defaultValue: "9223372036854775807", rule: .integer(1...Int64.max),
+            level: .first,
             documentation: "Any non-default value overrides holdfast.flush=async, so every record is flushed."),
         ConfigDefinition(
             name: "flush.ms", type: .long, defaultValue: "9223372036854775807", rule: .integer(0...Int64.max),
+            level: .first,
             documentation: "A value below 10 overrides holdfast.flush=async, so every record is flushed."),
         ConfigDefinition(
             name: "holdfast.acks.leader", type: .string, defaultValue: "deny", rule: .oneOf(["deny", "allow"]),
+            level: .first,
             documentation: """
                 With allow, acks=1 is acknowledged once the leader has the record on disk, so a failover can lose it. \
                 With deny, acks=1 waits for a majority.
                 """),
         ConfigDefinition(
-            name: DedupSettings.idName, type: .string, defaultValue: "", rule: .shortText,
+            name: DedupSettings.idName, type: .string, defaultValue: "", rule: .shortText, level: .first,
             documentation: """
                 Header or property that holds the message id for deduplication. If empty, message-id is used, or else \
                 UNIQ_KEY.
                 """),
         ConfigDefinition(
             name: DedupSettings.windowName, type: .long, defaultValue: "0",
-            rule: .integer(0...MessageProperties.maximumLifetime),
+            rule: .integer(0...MessageProperties.maximumLifetime), level: .first,
             documentation: """
                 Deduplication window of a topic or queue. Within it, a duplicate is acknowledged but not stored. 0 \
                 disables deduplication.
                 """),
         ConfigDefinition(
-            name: "holdfast.flush", type: .string, defaultValue: "sync", rule: .oneOf(["sync", "async"]),
+            name: "holdfast.flush", type: .string, defaultValue: "sync", rule: .oneOf(["sync", "async"]), level: .first,
             documentation: """
                 With sync, a record is acknowledged once a majority has it on disk. With async, it is acknowledged \
                 from memory and flushed within 10 ms, so it can be lost if a majority of the hosts crash at the same \
@@ -63,74 +68,79 @@ package enum ConfigCatalog {
                 """),
         ConfigDefinition(
             name: SubscriptionSettings.messageTypeName, type: .string, defaultValue: "normal",
-            rule: .oneOf(["normal", "fifo"]),
+            rule: .oneOf(["normal", "fifo"]), level: .first,
             documentation: """
                 With fifo, RocketMQ gRPC and POP consumers receive each partition in order. Only fifo topics accept \
                 FIFO messages from gRPC producers.
                 """),
         ConfigDefinition(
-            name: keepUnreadName, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
+            name: keepUnreadName, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]), level: .first,
             documentation: """
                 Whether retention keeps a record until all groups have read it. A group that has never committed does \
                 not count, and a stopped group can fill the disks. Not allowed on compacted topics.
                 """),
         ConfigDefinition(
             name: secondBrokerName, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
+            level: .first,
             documentation: """
                 Whether RocketMQ routes also list each partition on a second node. Producers retry there immediately, \
                 but ordering by key is lost. Ignored for FIFO topics.
                 """),
         ConfigDefinition(
             name: "local.retention.bytes", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
+            level: .first,
             documentation: """
                 Local size of a partition above which its oldest records move to tiered storage; -1 for no limit, -2 \
                 to use retention.bytes. Requires remote.storage.enable.
                 """),
         ConfigDefinition(
-            name: "local.retention.ms", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
+            name: "local.retention.ms", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max), level: .first,
             documentation: """
                 Age at which records move to tiered storage; -1 for no limit, -2 to use retention.ms. Requires \
                 remote.storage.enable.
                 """),
         ConfigDefinition(
             name: "max.compaction.lag.ms", type: .long, defaultValue: "9223372036854775807",
-            rule: .integer(1...Int64.max),
+            rule: .integer(1...Int64.max), level: .first,
             documentation: "Maximum time that a record in a compacted topic remains uncompacted."),
         ConfigDefinition(
             name: "max.message.bytes", type: .int, defaultValue: "1048588", rule: .integer(0...2_147_483_647),
+            level: .first,
             documentation: "Maximum size of a record batch, after compression."),
         ConfigDefinition(
             name: "message.timestamp.after.max.ms", type: .long, defaultValue: "3600000", rule: .integer(0...Int64.max),
+            level: .first,
             documentation: "Records with a timestamp further in the future than this are rejected."),
         ConfigDefinition(
             name: "message.timestamp.before.max.ms", type: .long, defaultValue: "9223372036854775807",
-            rule: .integer(0...Int64.max),
+            rule: .integer(0...Int64.max), level: .first,
             documentation: "Records with a timestamp further in the past than this are rejected."),
         ConfigDefinition(
             name: "message.timestamp.type", type: .string, defaultValue: "CreateTime",
-            rule: .oneOf(["CreateTime", "LogAppendTime"]),
+            rule: .oneOf(["CreateTime", "LogAppendTime"]), level: .first,
             documentation: "Whether timestamps are set by the producer (CreateTime) or the leader (LogAppendTime)."),
         ConfigDefinition(
-            name: "min.cleanable.dirty.ratio", type: .double, defaultValue: "0.5", rule: .ratio,
+            name: "min.cleanable.dirty.ratio", type: .double, defaultValue: "0.5", rule: .ratio, level: .first,
             documentation: "Fraction of uncompacted records above which a partition is compacted."),
         ConfigDefinition(
-            name: "min.compaction.lag.ms", type: .long, defaultValue: "0", rule: .integer(0...Int64.max),
+            name: "min.compaction.lag.ms", type: .long, defaultValue: "0", rule: .integer(0...Int64.max), level: .first,
             documentation: "Minimum time that a record in a compacted topic remains uncompacted."),
         ConfigDefinition(
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
+            level: .first,
             documentation: """
                 Number of nodes that must have a record on disk before acks=all, a publisher confirm or a RocketMQ \
                 send succeeds: at least a majority, and at most all voters. Queues use the value of their policy or \
                 the cluster.
                 """),
         ConfigDefinition(
-            name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean,
+            name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean, level: .first,
             documentation: "Stops moving records to tiered storage. Records that are already there remain readable."),
         ConfigDefinition(
-            name: deleteOnDisableName, type: .boolean, defaultValue: "false", rule: .boolean,
+            name: deleteOnDisableName, type: .boolean, defaultValue: "false", rule: .boolean, level: .first,
             documentation: "Allows turning off remote.storage.enable, which deletes the records in tiered storage."),
         ConfigDefinition(
-            name: remoteStorageName, type: .boolean, defaultValue: "false", rule: .boolean,
+            name: remoteStorageName, type: .boolean, defaultValue: "false", rule: .boolean, level: .first,
             documentation: """
                 Enables tiered storage: records move to the bucket after their local retention, and the bucket then \
                 has the only copy. Requires object-store. Not allowed on compacted topics, or on queues other than \
@@ -138,18 +148,20 @@ package enum ConfigCatalog {
                 """),
         ConfigDefinition(
             name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(Int64.min...Int64.max),
+            level: .first,
             documentation: "Size of a partition above which its oldest records are deleted; -1 for no limit."),
         ConfigDefinition(
-            name: "retention.ms", type: .long, defaultValue: "604800000", rule: .integer(-1...Int64.max),
+            name: "retention.ms", type: .long, defaultValue: "604800000", rule: .integer(-1...Int64.max), level: .first,
             documentation: "Age at which records are deleted; -1 for no limit."),
         ConfigDefinition(
             name: "segment.bytes", type: .int, defaultValue: "1073741824", rule: .integer(14...2_147_483_647),
+            level: .first,
             documentation: """
                 Compaction does not wait for segment.ms once this many newer bytes are in the partition. Does not \
                 affect log segments, which all topics share.
                 """),
         ConfigDefinition(
-            name: "segment.ms", type: .long, defaultValue: "604800000", rule: .integer(1...Int64.max),
+            name: "segment.ms", type: .long, defaultValue: "604800000", rule: .integer(1...Int64.max), level: .first,
             documentation: """
                 How long the newest records of a partition are exempt from compaction, unless disk space is short. \
                 Does not affect log segments, which all topics share.
@@ -182,7 +194,11 @@ package enum ConfigCatalog {
     /// Defaults for topics that follow from these settings of the brokers.
     static func topicDefaults(_ brokers: [ConfigEntry]) -> [ConfigEntry] {
         brokers.compactMap { entry in
-            brokerNames.first { $0.broker == entry.name }.map { ConfigEntry(name: $0.topic, value: entry.value) }
+            topicName(ofBrokerSetting: entry.name).map { ConfigEntry(name: $0, value: entry.value) }
         }
+    }
+
+    static func topicName(ofBrokerSetting name: ByteString) -> ByteString? {
+        brokerNames.first { $0.broker == name }?.topic
     }
 }

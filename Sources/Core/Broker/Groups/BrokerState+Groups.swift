@@ -23,6 +23,16 @@ extension BrokerState {
         groups.insert(new)
     }
 
+    /// Deletes a subscription. As in Kafka, a share group remains after its last one, until it is deleted or expires.
+    mutating func deleteSubscription(_ id: UInt64) {
+        guard let old = subscriptions[id] else { return }
+        subscriptions.remove(id)
+        guard old.kind == .kafka, old.isActive, !subscriptions.has(group: old.group),
+            groups[old.group]?.isShareGroup ?? !hasGroup(old.group)
+        else { return }
+        update(old.group, by: old.owner) { [clock] in $0.store(.ofShareGroup(old.group), now: clock) }
+    }
+
     private mutating func deleteGroup(_ name: ByteString) -> ApplyResult {
         guard hasGroup(name) || locks.groups.slot(name) != nil || subscriptions.has(group: name) else {
             return .refused(.unknownGroup)
@@ -44,8 +54,12 @@ extension BrokerState {
 extension Broker {
     /// Finds a consumer group, even if it has only committed offsets and no members; nil if there is no such group.
     package func group(named name: ByteString) -> ConsumerGroup? {
-        state.groups[name] ?? state.offsets[name].map { ConsumerGroup(name: name, emptySince: $0.createdAt) }
+        if let stored = state.groups[name], !stored.isShareGroup { return stored }
+        return state.offsets[name].map { ConsumerGroup(name: name, emptySince: $0.createdAt) }
     }
+
+    /// Whether a share group exists, or has existed, without any subscription.
+    package func hasEmptyShareGroup(_ name: ByteString) -> Bool { state.groups[name]?.isShareGroup == true }
 
     package var groupCount: Int {
         state.groups.elements.count + state.offsets.elements.count { state.groups.slot($0.name) == nil }

@@ -38,6 +38,9 @@ package struct ConsumerGroup: Equatable, Sendable, Charged {
         if memberCount == 0 { emptySince = now }
     }
 
+    /// Whether this only records that a share group still exists, after it has lost its last subscription.
+    var isShareGroup: Bool { generation.number == 0 && generation == .ofShareGroup(name) }
+
     func isUnused(since time: Int64) -> Bool { memberCount == 0 && emptySince < time }
 }
 
@@ -66,6 +69,8 @@ package struct GroupGeneration: Equatable, Sendable {
         self.leader = leader
         self.members = members
     }
+
+    static func ofShareGroup(_ name: ByteString) -> Self { Self(group: name, protocolType: "share") }
 }
 
 package struct GroupMember: Equatable, Sendable {

@@ -125,7 +125,8 @@ package struct GroupRecord {
             let active = all.last { $0.isActive && $0.topic != retries }
             if let newest = active ?? (offsets.isEmpty ? all.last : nil) { return Kind(newest) }
         }
-        return offsets.first.map { Kind($0) } ?? stored.map { _ in .consumer }
+        if let commit = offsets.first { return Kind(commit) }
+        return stored != nil ? .consumer : broker.hasEmptyShareGroup(name) ? .share : nil
     }
 
     /// Nil if the group has no position in the topic.

@@ -110,7 +110,7 @@ extension BrokerState {
                     positions: positions + later, status: old?.isActive == false ? .inactive : .active))
         case .delete(let group, let topicNumbers):
             for topic in topicNumbers {
-                if let id = subscriptions.id(group: group, topic: topic) { subscriptions.remove(id) }
+                if let id = subscriptions.id(group: group, topic: topic) { deleteSubscription(id) }
                 forgetReading(of: topic, by: group)
                 guard let slot = offsets.slot(group), let stored = offsets[group]?.offsets else { continue }
                 let first = stored.lowerBound { $0.key.topic < topic }

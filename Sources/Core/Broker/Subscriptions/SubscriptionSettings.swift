@@ -117,33 +117,36 @@ extension ConfigCatalog {
     package static let ofSubscriptions = [
         ConfigDefinition(
             name: "holdfast.delivery.limit", type: .int, defaultValue: "17", rule: .integer(1...1_000_000_000),
+            level: .first,
             documentation: "Maximum number of deliveries to RocketMQ consumers before a message is dead-lettered."),
         ConfigDefinition(
-            name: "holdfast.ordered", type: .boolean, defaultValue: "false", rule: .boolean,
+            name: "holdfast.ordered", type: .boolean, defaultValue: "false", rule: .boolean, level: .first,
             documentation: """
                 Whether delivery from a partition pauses until earlier messages are acknowledged. For RocketMQ \
                 consumers, the default is true if the topic has holdfast.message.type=fifo.
                 """),
         ConfigDefinition(
             name: "holdfast.retry.delays", type: .string, defaultValue: SubscriptionSettings.defaultDelays,
-            rule: .delays,
+            rule: .delays, level: .first,
             documentation: "Backoff before each retry of a RocketMQ push consumer. Later retries use the last value."),
         ConfigDefinition(
-            name: "share.auto.offset.reset", type: .string, defaultValue: "latest", rule: .offsetReset,
+            name: "share.auto.offset.reset", type: .string, defaultValue: "latest", rule: .offsetReset, level: .first,
             documentation: "Where the group starts in a topic that it has not read before."),
         ConfigDefinition(
             name: "share.delivery.count.limit", type: .int, defaultValue: "5", rule: .integer(1...32_767),
+            level: .first,
             documentation: "Maximum number of deliveries to share consumers before a record is dead-lettered."),
         ConfigDefinition(
             name: "share.isolation.level", type: .string, defaultValue: "read_uncommitted",
-            rule: .oneOf(["read_uncommitted", "read_committed"]),
+            rule: .oneOf(["read_uncommitted", "read_committed"]), level: .first,
             documentation: "Whether share consumers also receive records of open and aborted transactions."),
         ConfigDefinition(
             name: "share.partition.max.record.locks", type: .int, defaultValue: "250000", rule: .integer(1...250_000),
+            level: .first,
             documentation: "Maximum number of records per partition that share consumers can hold at a time."),
         ConfigDefinition(
             name: "share.record.lock.duration.ms", type: .int, defaultValue: "30000",
-            rule: .integer(100...SubscriptionSettings.maximumInvisibleTime),
+            rule: .integer(100...SubscriptionSettings.maximumInvisibleTime), level: .first,
             documentation: "How long a share consumer has to acknowledge a record before it is redelivered."),
     ]
 }

@@ -98,10 +98,10 @@ package struct SubscriptionTable: Sendable {
         for position in old.positions { unsettledCount &-= position.attempts.messageCount }
     }
 
-    mutating func remove(topic: UInt32) {
+    /// Forgets a deleted topic. Returns the ids of its subscriptions, newest first, which the caller must remove.
+    mutating func forget(topic: UInt32) -> [UInt64] {
         redrivenIDs[topic] = nil
-        let newestFirst = idsOfTopic.removeValue(forKey: topic)?.sorted(by: >) ?? []
-        for id in newestFirst { remove(id) }
+        return idsOfTopic.removeValue(forKey: topic)?.sorted(by: >) ?? []
     }
 
     mutating func activate(_ id: UInt64, as kind: Subscription.Kind) {

@@ -48,6 +48,8 @@ package enum QueueError: Error, Equatable, Sendable {
     case internalExchange(QueueName)
     /// The user lacks a permission on the queue or exchange.
     case accessRefused(QueueResource, user: ByteString, needs: AclOperation)
+    /// The user's password was revoked after the login.
+    case lockedOut(user: ByteString)
     /// A rule denies `delete` to the user, and the request would remove messages or keep them from arriving.
     case deletionDenied(QueueResource, user: ByteString)
     /// A new queue has an argument that only the broker may give.
@@ -100,7 +102,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
         case .locked, .disconnected: .locked
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
-        case .accessRefused, .deletionDenied, .reservedArgument: .forbidden
+        case .accessRefused, .lockedOut, .deletionDenied, .reservedArgument: .forbidden
         case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
         case .invalidArgument, .argumentsTooLarge, .nameTakenByTopic, .outOfMemory, .tooManyConsumers,
             .tooManyExclusiveQueues, .tooCostlyToRoute, .copiesTooLarge, .excessiveDelay, .tooCostlyToKeep,
@@ -123,6 +125,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .standardExchange(let name): "\(QueueResource.exchange(name)) is predeclared and cannot be deleted"
         case .internalExchange(let name): "\(QueueResource.exchange(name)) accepts messages only from other exchanges"
         case .accessRefused(let resource, let user, _): "access to \(resource) refused for user '\(user)'"
+        case .lockedOut(let user): "the password of user '\(user)' was changed or deleted"
         case .deletionDenied(let resource, let user): "a rule denies delete on \(resource) to user '\(user)'"
         case .reservedArgument(let name): "only the broker creates queues with the argument '\(name)'"
         case .inUse(let resource): "\(resource) is in use"

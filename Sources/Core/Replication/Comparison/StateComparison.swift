@@ -1,12 +1,14 @@
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
 /// Compares this node's state with the states of the other members. It writes no log entries.
 ///
 /// Nodes choose the same entries for their samples without a message. Under load, they take the first entry of each
-/// period of the log's clock. When idle, they take the last applied entry. Each node sends its samples to all members
-/// and judges by itself, so a new leader already knows the result.
+/// period of the log's clock. They also take the first entry of each term, so that a new leader is checked at once.
+/// When idle, they take the last applied entry. Each node sends its samples to all members and judges by itself, so a
+/// new leader already knows the result.
 package final class StateComparison {
     /// Bytes of state that a node hashes for each millisecond of its period, at most. A large state is sampled rarely:
     /// the next entry copies the tables that it changes, as it does while a snapshot is written.
@@ -18,13 +20,15 @@ package final class StateComparison {
     private var samples: [NodeID: [StateSample]] = [:]
     /// Times at which this node took its samples, by log index.
     private var sampleTimes: [UInt64: Instant] = [:]
-    private var verdicts = StateVerdicts()
+    private var verdicts: StateVerdicts
     private var lastAgreement: Instant?
     /// Length of a period: `comparisonInterval` times a power of two. So a longer period always begins
     /// together with a shorter one, and nodes with different periods still have samples in common.
     private var period: Duration
     /// `StateMachine.clock` before the entry that is applied next.
     private var logClock: Int64
+    /// Term of the last entry that was applied since the start.
+    private var appliedTerm: UInt64?
     /// Applied index at the last check for idleness, and the tick of the next check.
     private var idleCheck: (index: UInt64, nextTick: Int) = (0, 0)
     /// Earliest tick for the next sample. A node that catches up passes many periods of the log in a short time.
@@ -43,7 +47,12 @@ package final class StateComparison {
         self.machine = machine
         period = Self.period(forBytes: 0, context.settings)
         logClock = machine.clock
+        verdicts = StateVerdicts(outvoted: storage.log.hasDiverged ? context.node : nil)
+        difference = verdicts.difference
     }
+
+    /// Whether this node's state differs from the majority's. A restart does not clear this; only an agreement does.
+    package var hasDiverged: Bool { storage.log.hasDiverged }
 
     /// Age of this node's newest state that a majority of the voters had, too; nil if there was none since the start.
     package var agreementAge: Duration? { lastAgreement.map { context.clock.now - $0 } }
@@ -57,9 +66,13 @@ package final class StateComparison {
     // MARK: Taking samples
 
     /// Called after each applied entry.
-    func onApplied() {
+    func onApplied(term: UInt64) {
         let before = logClock
         logClock = machine.clock
+        if let previous = exchange(&appliedTerm, with: term), previous != term, term == consensus.raft.term {
+            nextSampleTick = 0
+            return takeSample()
+        }
         guard logClock != before else { return }
         if logClock / period.wholeMilliseconds != before / period.wholeMilliseconds { takeSample() }
     }
@@ -126,6 +139,8 @@ package final class StateComparison {
         let found = verdicts.difference
         guard found != difference else { return }
         difference = found
+        let isOutvoted = found.outvoted.contains(context.node)
+        if isOutvoted != hasDiverged { storage.submit(storage.log.save(hasDiverged: isOutvoted)) }
         context.report(found.isEmpty ? .statesAgree : .statesDiffer(found, index: verdicts.newestIndex))
     }
 }

@@ -21,6 +21,11 @@ struct StateVerdicts {
 
     private var verdicts: [NodeID: (verdict: Verdict, index: UInt64)] = [:]
 
+    /// `outvoted` was outvoted before a restart. Any conclusive comparison replaces that verdict.
+    init(outvoted: NodeID? = nil) {
+        if let outvoted { verdicts[outvoted] = (.outvoted, 0) }
+    }
+
     var difference: StateDifference {
         let disputed = nodes(with: .disputed)
         return StateDifference(outvoted: nodes(with: .outvoted), disputed: disputed.count > 1 ? disputed : [])

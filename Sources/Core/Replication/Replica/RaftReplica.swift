@@ -9,8 +9,8 @@ import HoldfastRaft
 package final class RaftReplica {
     /// The service on top of this replica. It must live as long as the replica runs.
     package unowned var owner: (any ReplicaOwner)?
-    /// This node's leadership. Nil unless this node leads, has applied the first entry of its term, and knows
-    /// the cluster time.
+    /// This node's leadership. Nil unless this node leads, has applied the first entry of its term, knows
+    /// the cluster time, and has not diverged from the majority.
     package private(set) var leader: RaftLeader?
     package let membership: MembershipManager
     package let diskSpace: DiskSpaceMonitor
@@ -154,7 +154,7 @@ package final class RaftReplica {
     /// Call this every `ReplicationSettings.tickMilliseconds`.
     package func tick() {
         tickParts()
-        if isStopping { beginLeadershipTransfer() }
+        if isStopping || comparison.hasDiverged { beginLeadershipTransfer() }
     }
 
     private func tickParts() {
@@ -214,8 +214,19 @@ package final class RaftReplica {
         conditions.isDiskStalled = storage.isStalled
         conditions.isReplaced = consensus.members.hasIncarnationMismatch
         conditions.hasUnsavedRollback = consensus.raft.trust == .oldCopy && !reports.areBootEpochsSaved
+        conditions.hasDiverged = comparison.hasDiverged && !isNeededAsLeader
         conditions.backlogged = consensus.backloggedFollowers
         consensus.raft.observe(conditions)
+    }
+
+    /// Whether elections have failed for so long that the others may lack entries of this node. A diverged node then
+    /// campaigns, but only to pass its log on:
+    /// 1. Node 1 leads, and commits an entry with node 3, whose state has diverged. Node 1 goes down.
+    /// 2. Node 2 lacks the entry, so node 3 refuses to vote for it.
+    /// 3. Node 3 is elected. It serves no client, sends node 2 the entry, and transfers leadership.
+    private var isNeededAsLeader: Bool {
+        consensus.leaderID == nil
+            && context.clock.now - lastLedAt > context.time(ofTicks: 6 * context.settings.raft.electionTicks)
     }
 
     /// Goes on with the nodes that answer, despite `Raft.possibleLoss`.
@@ -329,7 +340,7 @@ package final class RaftReplica {
     private func onApplied(_ entry: LogEntry) {
         snapshots.onApplied(payloadBytes: entry.payloadLength)
         if entry.kind == .configuration { membership.onApplied(configuration: entry.index) }
-        comparison.onApplied()
+        comparison.onApplied(term: entry.term)
         let proposal = leader?.onApplied(entry)
         owner?.onApplied(entry, proposal)
         if entry.kind == .configuration { membership.acknowledge(entry.index) }
@@ -371,7 +382,9 @@ package final class RaftReplica {
     }
 
     private func refreshLeadership() {
-        guard consensus.raft.isReady, context.fault == nil else { return endLeadership(notifiesWaiters: true) }
+        guard consensus.raft.isReady, context.fault == nil, !comparison.hasDiverged else {
+            return endLeadership(notifiesWaiters: true)
+        }
         guard leader == nil else { return }
         clusterClock.update()
         guard clusterClock.isKnown else { return }

@@ -75,8 +75,9 @@ final class SnapshotTransfers {
 
     /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`, and free it
     /// if the state does; otherwise this node takes a new snapshot. For later chunks, the snapshot must end exactly at
-    /// `wanted`, so that all chunks come from one file.
+    /// `wanted`, so that all chunks come from one file. A node that has diverged does not spread its state.
     func serve(_ wanted: UInt64, offset: UInt64, length: UInt32, to peer: NodeID) {
+        if storage.log.hasDiverged { return sendNoSnapshot(to: peer) }
         guard let newest = storage.log.newestSnapshot, offset <= newest.fileSize,
             offset == 0 ? newest.index >= wanted && !snapshots.wouldFree(wanted) : newest.index == wanted
         else {

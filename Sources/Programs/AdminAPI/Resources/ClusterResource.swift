@@ -109,6 +109,10 @@ package final class ClusterResource: AdminHandler {
             let message = "node \(target) is low on disk space and would hand leadership back"
             return respond(AdminError(409, "disk-low", message).response)
         }
+        guard !replica.comparison.difference.outvoted.contains(target) else {
+            let message = "node \(target) has a different state from the majority, so it cannot lead; replace it"
+            return respond(AdminError(409, "states-differ", message).response)
+        }
         context.logger.info("leadership transfer requested", ["to": target])
         switch replica.transferLeadership(to: target) {
         case .started: respond(.json("{\"started\":true,\"leader\":\(localID)}\n", status: 202))

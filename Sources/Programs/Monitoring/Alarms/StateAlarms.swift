@@ -3,12 +3,12 @@ import HoldfastPorts
 
 extension AdminHandler {
     /// Alarms about nodes whose states differ. Every node knows them, so a new leader has them at once.
-    var stateAlarms: [Alarm] { replica.comparison.difference.alarms(leader: replica.leaderID) }
+    var stateAlarms: [Alarm] { replica.comparison.difference.alarms }
 }
 
 extension StateDifference {
-    package func alarms(leader: NodeID?) -> [Alarm] {
-        var alarms = outvoted.map { Self.alarm(about: $0, isLeader: $0 == leader) }
+    package var alarms: [Alarm] {
+        var alarms = outvoted.map { Self.alarm(about: $0) }
         guard !disputed.isEmpty else { return alarms }
         let names = disputed.map(\.description).joined(separator: ", ")
         alarms.append(
@@ -21,13 +21,11 @@ extension StateDifference {
         return alarms
     }
 
-    private static func alarm(about node: NodeID, isLeader: Bool) -> Alarm {
-        let effect = isLeader ? "It is the leader, so clients may get wrong results." : "It must not become the leader."
-        // A node that joins may get the leader's snapshot, and would then differ in the same way.
-        let first = isLeader ? "First move leadership to another node with 'holdfast cluster transfer --to NODE'. " : ""
-        return Alarm(
+    private static func alarm(about node: NodeID) -> Alarm {
+        Alarm(
             code: .statesDiffer, level: .red, node: node,
-            text: "Node \(node) has a different state from the majority after the same log entry. \(effect)",
-            advice: first + NodeError.replacementAdvice(for: node))
+            text: "Node \(node) has a different state from the majority after the same log entry. "
+                + "It does not lead, and reports itself as not ready.",
+            advice: NodeError.replacementAdvice(for: node))
     }
 }

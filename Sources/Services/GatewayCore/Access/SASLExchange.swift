@@ -91,7 +91,7 @@ extension ClientLink {
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
             else { return refuseProof(of: exchange, completion) }
-            setUser(exchange.user, byPassword: true)
+            setUser(exchange.user, credential: hub.broker.passwordVersion(of: exchange.user))
             completion(.accepted(proof))
         }
     }
@@ -129,12 +129,14 @@ extension ClientLink {
             refuseLogin(of: nil, "no client certificate") { _ in }
             return false
         }
-        setUser(client.user, byPassword: false)
+        setUser(client.user, credential: nil)
         return true
     }
 
     /// Logs in as `user`, whose proof the session has checked itself. The client may have been another user before.
-    package func acceptLogin(of user: ByteString) { setUser(user, byPassword: false) }
+    package func acceptLogin(of user: ByteString) {
+        setUser(user, credential: hub.broker.accessKeyVersion(of: user))
+    }
 
     /// Ends the connection after a short delay, because the session has found a proof to be wrong.
     package func refuseLogin() {
@@ -154,7 +156,7 @@ extension ClientLink {
         hub.users.check(password, of: name, from: client.host, isAbandoned: { self.isClosed }) { [self] verdict in
             switch verdict {
             case .accepted:
-                setUser(name, byPassword: true)
+                setUser(name, credential: hub.broker.passwordVersion(of: name))
                 completion(.accepted(.empty))
             case .refused: endLogin(of: name, "wrong name or password", completion)
             case .unknown: abandonLogin(of: name)
@@ -185,14 +187,12 @@ extension GatewayHub {
     /// Ends the sessions of users who were deleted, or whose logins were ended, after they had logged in by password.
     func dismissOutdatedLogins() {
         let users = broker.users
-        let outdated = clients { link in
-            link.loginEpoch.map { $0 != self.broker.loginEpoch(of: link.client.user) } ?? false
-        }
+        let outdated = clients { $0.usesPassword && $0.permissions.isLockedOut }
         for link in outdated {
             let user = link.client.user
             let isDeleted = users.firstMechanism(of: user) == nil
             let reason = isDeleted ? "user \(user) was deleted" : "the password of user \(user) has changed"
-            link.loginEpoch = nil
+            link.usesPassword = false
             if link.hasChangedUsers {
                 awaitLogin(
                     of: link, SASLExchange(step: .isRevoked(reason), deadline: now + SASLExchange.revocationDelay))

@@ -60,7 +60,9 @@ package final class UserOperations {
     }
 
     package func permissions(of user: ByteString, at host: ByteString, listener: ClientListener) -> Permissions {
-        authorizer.permissions(of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
+        let credential = node.replica.broker.passwordVersion(of: user)
+        return authorizer.permissions(
+            of: ClientIdentity(principal: .user(user), host: host, listener: listener, credential: credential))
     }
 
     // MARK: Passwords
@@ -218,6 +220,7 @@ package final class UserOperations {
 struct CompleteCredentialsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 110
+    static let level = ClusterLevel.first
 
     let user: ByteString
     let credentials: [ScramCredential]

@@ -44,8 +44,8 @@ package final class ClientLink {
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
     package var awaitsDrain = false
-    /// `Broker.loginEpoch` of the user at the login; nil if the client has used no password.
-    var loginEpoch: UInt64?
+    /// Whether the client has logged in with a password, and was not dismissed for a change of it.
+    var usesPassword = false
     /// Whether the client has requested changes to users. If a change revokes the client's own login, the connection
     /// stays open briefly, so that the response can still be sent.
     package var hasChangedUsers = false
@@ -116,11 +116,12 @@ package final class ClientLink {
     }
 
     /// Called when the client has proven that it is `user`.
-    func setUser(_ user: ByteString, byPassword: Bool) {
-        loginEpoch = byPassword ? hub.broker.loginEpoch(of: user) : nil
+    func setUser(_ user: ByteString, credential: CredentialVersion?) {
+        if case .password = credential { usesPassword = true } else { usesPassword = false }
         login = nil
         hub.awaitingLogin.remove(number)
-        client = ClientIdentity(principal: .user(user), host: client.host, listener: client.listener)
+        client = ClientIdentity(
+            principal: .user(user), host: client.host, listener: client.listener, credential: credential)
         permissions = makePermissions()
         chargeAll(sign: -1)
         quotaUsage = replica.ledger.quotaUsage(of: client.principal)

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastNode
 
 /// A client's request on its way to the leader, with the client's identity: the leader checks the permissions.
-/// Format: principal, host and listener name, each with its length (u32); then the frame.
+/// Format: principal, host and listener name, each with its length (u32); the credential; then the frame.
 struct ForwardedRequest {
     let client: ClientIdentity
     let frame: ByteSlice
@@ -24,13 +24,14 @@ struct ForwardedRequest {
         let kindName = name.prefix { $0 != ":" }
         guard let kind = listeners.first(where: { $0.name == kindName }) else { throw .badValue("listener", 0) }
         let listener = ClientListener(name: name, usesTLS: kind.usesTLS, needsAuthentication: kind.needsAuthentication)
-        client = ClientIdentity(principal: principal, host: host, listener: listener)
+        let credential = try CredentialVersion?(from: &reader)
+        client = ClientIdentity(principal: principal, host: host, listener: listener, credential: credential)
         frame = try reader.bytes(reader.remaining)
     }
 
     var bytes: ByteSlice {
         var writer = ByteWriter(capacity: frame.count + 64)
-        writer.write(client.principal, client.host, client.listener.name)
+        writer.write(client.principal, client.host, client.listener.name, client.credential)
         writer.bytes(frame)
         return writer.finish()
     }

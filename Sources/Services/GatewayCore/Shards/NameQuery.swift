@@ -27,6 +27,7 @@ package struct NameQuery: Equatable, Sendable {
 extension NameQuery: LeaderCall {
     package typealias Response = NameAnswer
     package static let id: CallID = 111
+    package static let level = ClusterLevel.first
 
     /// Reads the parameters of `target`. Nil if a number is missing or malformed.
     package init?(parameters: (ByteString) -> ByteString?) {

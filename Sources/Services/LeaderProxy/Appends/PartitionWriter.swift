@@ -117,9 +117,13 @@ final class PartitionWriter {
         for position in batches.indices where batches[position].state == .sent { batches[position].state = .unknown }
     }
 
-    /// Fails the appends whose senders have gone, so that they are not sent on a new connection.
+    /// Fails the appends whose senders have gone or lost their permission, so that no new connection carries them.
     func failAbandoned() {
         for append in batches.flatMap(\.appends) + Array(queue) where append.sender?.isOpen == false {
+            append.complete(.failure(.timedOut))
+        }
+        // A batch may be stored already, so its appends get no refusal.
+        for append in batches.flatMap(\.appends) where !append.isComplete && append.permit.refusal != nil {
             append.complete(.failure(.timedOut))
         }
     }

@@ -30,7 +30,9 @@ package final class CallingNode {
     /// Sends a notification to the node. Notifications and responses arrive in the order in which they were sent.
     package func notify<Notification: LeaderNotification>(_ notification: Notification) {
         let payload = notification.proxyPayload
-        guard !isBacklogged, payload.count <= ProxyMessage.maximumPayloadBytes else { return }
+        guard !isBacklogged, payload.count <= ProxyMessage.maximumPayloadBytes,
+            pipe.supports(Notification.level)
+        else { return }
         pipe.send(.notification(Notification.id, payload: payload))
     }
 

@@ -7,12 +7,14 @@ import HoldfastOperations
 package protocol ClientCall: BinaryCodable {
     associatedtype Response: BinaryCodable
     static var id: CallID { get }
+    static var level: ClusterLevel { get }
 }
 
 /// A `ClientCall` on its way to the leader.
 struct IdentifiedCall<Call: ClientCall>: LeaderCall {
     typealias Response = Call.Response
     static var id: CallID { Call.id }
+    static var level: ClusterLevel { Call.level }
 
     let client: ClientIdentity
     let call: Call

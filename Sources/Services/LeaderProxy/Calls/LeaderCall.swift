@@ -9,11 +9,15 @@ package typealias CallID = UInt16
 package protocol LeaderCall: BinaryCodable {
     associatedtype Response: BinaryCodable
     static var id: CallID { get }
+    /// Lowest cluster level at which every node knows the call.
+    static var level: ClusterLevel { get }
 }
 
 /// Message from the leader to one node. It has no response, and may be lost.
 package protocol LeaderNotification: BinaryCodable {
     static var id: CallID { get }
+    /// Lowest cluster level at which every node knows the notification.
+    static var level: ClusterLevel { get }
 }
 
 /// Response of a call that only succeeds or fails.
@@ -27,6 +31,7 @@ package struct EmptyResponse: BinaryCodable {
 struct AllocateProducerCall: LeaderCall {
     typealias Response = Int64
     static let id: CallID = 1
+    static let level = ClusterLevel.first
 
     init() {}
     init(from reader: inout ByteReader) {}
@@ -38,6 +43,7 @@ struct CreateTopicCall: ClientCall {
     /// Log index at which the topic exists.
     typealias Response = UInt64
     static let id: CallID = 2
+    static let level = ClusterLevel.first
 
     let name: ByteString
     let partitions: Int64
@@ -61,6 +67,7 @@ struct AddSourcesCall: ClientCall {
     /// Log index at which the topic has the sources.
     typealias Response = UInt64
     static let id: CallID = 3
+    static let level = ClusterLevel.first
 
     let topic: UInt32
     let names: [ByteString]

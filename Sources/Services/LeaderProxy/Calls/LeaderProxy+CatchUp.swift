@@ -24,9 +24,10 @@ extension LeaderProxy {
 }
 
 /// Call for the index of the leader's last applied entry, after a read barrier.
-private struct AppliedIndexCall: LeaderCall {
+struct AppliedIndexCall: LeaderCall {
     typealias Response = UInt64
     static let id: CallID = 100
+    static let level = ClusterLevel.first
 
     init() {}
     init(from reader: inout ByteReader) {}

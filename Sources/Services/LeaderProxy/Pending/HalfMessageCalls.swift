@@ -7,6 +7,7 @@ import HoldfastRecords
 struct EndHalfMessageCall: ClientCall {
     typealias Response = HalfMessageOutcome
     static let id: CallID = 21
+    static let level = ClusterLevel.first
 
     /// Its `owner` and `allowedTopics` are not sent. The leader takes them from the client's permissions.
     let end: HalfMessageEnd
@@ -31,6 +32,7 @@ extension EndHalfMessageCall {
 struct ProducerGroupsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 22
+    static let level = ClusterLevel.first
 
     let groups: [ProducerGroup]
 
@@ -43,6 +45,7 @@ struct ProducerGroupsCall: LeaderCall {
 struct UndeliveredCheckCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 24
+    static let level = ClusterLevel.first
 
     let offset: Int64
 
@@ -54,6 +57,7 @@ struct UndeliveredCheckCall: LeaderCall {
 /// Notification that passes a check on to a node with a producer of its group.
 struct CheckNotification: LeaderNotification {
     static let id: CallID = 23
+    static let level = ClusterLevel.first
 
     let check: HalfMessageCheck
 }

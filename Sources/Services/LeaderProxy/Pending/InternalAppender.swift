@@ -9,9 +9,10 @@ import HoldfastRecords
 package typealias PendingCompletion = (Result<PendingPosition, OperationError>) -> Void
 
 /// Call that creates an internal queue unless it exists.
-private struct DeclareInternalCall: LeaderCall {
+struct DeclareInternalCall: LeaderCall {
     typealias Response = PartitionKey
     static let id: CallID = 20
+    static let level = ClusterLevel.first
 
     let name: ByteString
 
@@ -22,9 +23,10 @@ private struct DeclareInternalCall: LeaderCall {
 
 /// Call that fails unless the leader reaches `count` nodes. If it `waits`, the response also waits until so many nodes
 /// have all that the leader has applied.
-private struct CopiesCall: LeaderCall {
+struct CopiesCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 25
+    static let level = ClusterLevel.first
 
     let count: UInt32
     let waits: Bool
@@ -41,9 +43,10 @@ private struct CopiesCall: LeaderCall {
 }
 
 /// Call that fails if the leader has applied the deletion of a topic.
-private struct TopicExistsCall: LeaderCall {
+struct TopicExistsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 26
+    static let level = ClusterLevel.first
 
     let topic: UInt32
 

@@ -7,6 +7,7 @@ import HoldfastRecords
 struct TakeCall: ClientCall {
     typealias Response = [TakenMessages]
     static let id: CallID = 40
+    static let level = ClusterLevel.first
 
     let request: TakeRequest
 }
@@ -50,6 +51,7 @@ extension TakeCall {
 struct SubscribeAtOldestCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 60
+    static let level = ClusterLevel.first
 
     let group: ByteString
     let topic: UInt32
@@ -67,6 +69,7 @@ extension SubscribeAtOldestCall {
 struct CancelTakeCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 41
+    static let level = ClusterLevel.first
 
     let group: ByteString
     let token: UInt64
@@ -84,6 +87,7 @@ extension CancelTakeCall {
 struct SettleCall: ClientCall {
     typealias Response = [Bool]
     static let id: CallID = 42
+    static let level = ClusterLevel.first
 
     let receipts: [TakeReceipt]
     let group: ByteString

@@ -10,7 +10,7 @@ extension ConfigCatalog {
     /// The state machine only stores this setting, so it is not in `ofTopics`.
     private static let spread = ConfigDefinition(
         name: ConfigEntry.spreadMark.name, type: .string, defaultValue: "false",
-        rule: .oneOf(["false", ConfigEntry.spreadMark.value, ConfigEntry.conflictMark.value]),
+        rule: .oneOf(["false", ConfigEntry.spreadMark.value, ConfigEntry.conflictMark.value]), level: .first,
         documentation: """
             Whether new RocketMQ groups start at the oldest message. A shard sets it when another shard has the same \
             topic, and sets 'conflict' if that breaks FIFO ordering or deduplication. Creating a topic with an \
@@ -22,7 +22,8 @@ extension ConfigCatalog {
         _ name: ByteString, _ type: ConfigType, _ defaultValue: ByteString, _ rule: ConfigRule, _ reason: String
     ) -> ConfigDefinition {
         ConfigDefinition(
-            name: name, type: type, defaultValue: defaultValue, rule: rule, documentation: "Kept for tools. \(reason)")
+            name: name, type: type, defaultValue: defaultValue, rule: rule, level: .first,
+            documentation: "Kept for tools. \(reason)")
     }
 
     /// Defines a setting that accepts only its default, because another value would promise what Holdfast does not do.
@@ -30,7 +31,7 @@ extension ConfigCatalog {
         _ name: ByteString, _ type: ConfigType, _ value: ByteString, reason: String
     ) -> ConfigDefinition {
         ConfigDefinition(
-            name: name, type: type, defaultValue: value, rule: .only(value, reason: reason),
+            name: name, type: type, defaultValue: value, rule: .only(value, reason: reason), level: .first,
             documentation: "Always \(value), because \(reason).")
     }
 

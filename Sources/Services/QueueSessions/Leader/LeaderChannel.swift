@@ -115,16 +115,19 @@ final class LeaderChannel {
         sharedPrefetch.onSettled()
     }
 
-    /// Settles deliveries. Unknown tags are ignored, so a settlement is safe to retry.
+    /// Settles deliveries. Unknown tags are ignored, so a settlement is safe to retry. The deliveries of a client that
+    /// is locked out stay until its channel closes, and then return to their queues.
     func settle(_ settlements: [Settlement]) {
-        guard !ignoresSettlements else { return }
+        guard !ignoresSettlements, !session.isLockedOut else { return }
         for settlement in settlements { settle(settlement.tags, settlement.disposition) }
     }
 
     /// Carries out `ChannelOperation.resettle`.
     func resettle(_ settlements: [Settlement], refusal: UInt64) {
         if let number = unknownRefusal, number <= refusal { unknownRefusal = nil }
-        for settlement in settlements where !hasFailed { settle(settlement.tags, settlement.disposition) }
+        for settlement in settlements where !hasFailed && !session.isLockedOut {
+            settle(settlement.tags, settlement.disposition)
+        }
     }
 
     private func settle(_ tags: ClosedRange<UInt64>, _ disposition: Disposition) {
@@ -205,6 +208,7 @@ final class LeaderChannel {
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
     func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
+        try session.publisher.permissions.requireLogin()
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
         session.publisher.forgetPermissions()
         for (publication, options) in staged {

@@ -45,7 +45,7 @@ final class LeaderConsumer: QueueConsumer {
     }
 
     var credit: Int {
-        guard channel.session.isAttached else { return 0 }
+        guard channel.session.isAttached, !channel.session.isLockedOut else { return 0 }
         guard description.options.acknowledges else { return ownCredit }
         return max(min(ownCredit, channel.sharedPrefetch.credit(for: self)), 0)
     }

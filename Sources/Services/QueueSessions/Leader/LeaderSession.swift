@@ -111,6 +111,7 @@ final class LeaderSession {
 
     var server: SessionServer { origin.server }
     var user: Principal { identity.client.principal }
+    var isLockedOut: Bool { publisher.permissions.isLockedOut }
     /// Time of the client's last sign of life. A connection that is closing when it attaches has ended before.
     var lastHeard: Instant { identity.isClosing ? heardBefore : origin.pipe.lastHeard }
     /// Value of `lastHeard` if the client has gone while its node was out of reach; otherwise nil.
@@ -504,7 +505,7 @@ final class LeaderSession {
 
     /// Whether the connection and its node can take a delivery. If not, `consumer` is woken later.
     func admit(_ consumer: LeaderConsumer) -> Bool {
-        guard isAttached else { return false }
+        guard isAttached, !isLockedOut else { return false }
         if credit > 0 { return origin.admit(consumer) }
         blockedConsumers.add(consumer)
         return false

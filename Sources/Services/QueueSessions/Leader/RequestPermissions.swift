@@ -39,6 +39,10 @@ final class RequestPermissions {
 
     private func requirePermissions() throws(QueueError) {
         switch request {
+        case .cancel, .sync, .close: return
+        default: try permissions.requireLogin()
+        }
+        switch request {
         // The name of a reply queue is the hash of a secret key. A gateway makes these two requests only from a key.
         case .declareQueue(let queue, isExclusive: true) where queue.name.isForReplies: break
         case .inspectQueue(let name) where name.isForReplies: break

@@ -94,6 +94,7 @@ final class SessionPublisher: Publisher {
         // One message can name many queues.
         permissions.beginRequest()
         defer { permissions.hasLoggedRefusal = nil }
+        try permissions.requireLogin()
         try requirePermissions(toRoute: given, options)
         let publication = try manager.route(
             given, host: host, by: isLimited ? self : nil, sender: permissions.client.principal,

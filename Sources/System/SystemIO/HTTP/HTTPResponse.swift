@@ -30,7 +30,8 @@ package struct HTTPResponse: Sendable {
     /// Status line and headers, up to and including the empty line.
     func head(keepsAlive: Bool, hasLength: Bool = true) -> ByteSlice {
         var text = "HTTP/1.1 \(status) \(Self.reason(status))\r\n"
-        text += "Content-Type: \(contentType)\r\n"
+        // Some clients parse the body whenever its type is JSON, and fail if it is empty.
+        if !body.isEmpty || !hasLength { text += "Content-Type: \(contentType)\r\n" }
         if hasLength { text += "Content-Length: \(body.count)\r\n" }
         text += "Connection: \(keepsAlive ? "keep-alive" : "close")\r\n"
         for (name, value) in headers { text += "\(name): \(value.filter { !$0.isNewline })\r\n" }

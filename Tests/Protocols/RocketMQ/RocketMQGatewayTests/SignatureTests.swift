@@ -5,6 +5,7 @@ import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -101,6 +102,26 @@ struct SignatureTests {
         #expect(both.closeReason != nil && bob.closeReason == nil)
         #expect(try connect().code(.route("t").signed()) == .noPermission)
         #expect(try connect().code(.route("t").signed(secret: "new")) == (secret == nil ? .noPermission : .success))
+    }
+
+    /// The node is cut off during the change. It has entries to copy first, so it reaches the leader before it
+    /// learns of the change.
+    @Test(arguments: [false, true]) func aCutOffNodeDiscardsTheRequestsOfAChangedKey(isChanged: Bool) throws {
+        let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
+        try cluster.apply(.access(.setAccessKey(user: "ann", secret: ByteSlice(utf8: "secret"))))
+        for type in [AclResourceType.topic, .group] { try cluster.allow("ann", .all, type, "*") }
+        try cluster.createTopic("other")
+        let thief = try cluster.connect(needsAuthentication: true)
+        try #require(try thief.code(.send("old").signed()) == .success)
+        cluster.isolate(cluster.followers[0])
+        thief.post(.send("new").signed())
+        thief.post(.commit(1).signed())
+        for _ in 0..<5 { try cluster.append(kafka: .batch([String(repeating: "x", count: 20_000)]), to: "other") }
+        if isChanged { try cluster.apply(.access(.setAccessKey(user: "ann", secret: ByteSlice(utf8: "new")))) }
+        cluster.isolate(cluster.followers[0], false)
+        cluster.run(milliseconds: 3_000)
+        #expect(try cluster.bodies() == (isChanged ? ["old"] : ["old", "new"]))
+        #expect(try cluster.committedOffset == (isChanged ? nil : 1))
     }
 
     @Test func theQuotaOfTheUserPausesItsConnection() throws {

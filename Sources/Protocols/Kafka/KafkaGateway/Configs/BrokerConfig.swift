@@ -156,7 +156,8 @@ package struct BrokerConfig {
         _ source: ConfigSource = .staticBroker
     ) -> BrokerConfig {
         let definition = ConfigDefinition(
-            name: name, type: type, defaultValue: value, rule: .oneOf([value]), documentation: documentation)
+            name: name, type: type, defaultValue: value, rule: .oneOf([value]), level: .first,
+            documentation: documentation)
         return BrokerConfig(definition: definition, value: value, source: source, isReadOnly: true)
     }
 }

@@ -10,7 +10,7 @@ extension ConfigCatalog {
         let defaults = brokerNames.compactMap { name, topicName in
             all.definition(of: topicName).map {
                 ConfigDefinition(
-                    name: name, type: $0.type, defaultValue: $0.defaultValue, rule: $0.rule,
+                    name: name, type: $0.type, defaultValue: $0.defaultValue, rule: $0.rule, level: $0.level,
                     documentation: $0.documentation)
             }
         }
@@ -22,7 +22,7 @@ extension ConfigCatalog {
         .sorted { $0.name < $1.name }
 
     static let shareRenewal = ConfigDefinition(
-        name: "share.renew.acknowledge.enable", type: .boolean, defaultValue: "true", rule: .boolean,
+        name: "share.renew.acknowledge.enable", type: .boolean, defaultValue: "true", rule: .boolean, level: .first,
         documentation: "Whether share consumers may renew the locks of their records.")
 
     private static func ofMembers(_ type: ByteString) -> [ConfigDefinition] {
@@ -33,9 +33,11 @@ extension ConfigCatalog {
             unused("\(type).assignor.offload.enable", .boolean, "false", .boolean, "The number of threads is fixed."),
             ConfigDefinition(
                 name: "\(type).heartbeat.interval.ms", type: .int, defaultValue: "5000", rule: .integer(10...600_000),
+                level: .first,
                 documentation: "Interval between the heartbeats of a member."),
             ConfigDefinition(
                 name: "\(type).session.timeout.ms", type: .int, defaultValue: "45000", rule: .integer(100...1_800_000),
+                level: .first,
                 documentation: "Time without a heartbeat after which a member is removed."),
         ]
     }

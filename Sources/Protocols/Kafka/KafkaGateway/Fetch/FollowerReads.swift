@@ -150,10 +150,11 @@ struct RedirectHistory {
     }
 }
 
-private struct FollowerReadsCall: LeaderCall {
+struct FollowerReadsCall: LeaderCall {
     /// The leader's applied index.
     typealias Response = UInt64
     static let id: CallID = 200
+    static let level = ClusterLevel.first
 
     let offersToServe: Bool
 

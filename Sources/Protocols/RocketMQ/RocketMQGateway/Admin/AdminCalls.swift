@@ -10,6 +10,7 @@ import HoldfastOperations
 struct AdminChangeCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 140
+    static let level = ClusterLevel.first
 
     enum Kind: UInt8, BinaryCodable {
         case addPartitions
@@ -74,6 +75,7 @@ struct ListConnectionsCall: ClientCall {
     /// The body of the response to the tool; nil if the group has no clients.
     typealias Response = ByteSlice?
     static let id: CallID = 141
+    static let level = ClusterLevel.first
 
     let group: ByteString
     let isProducerGroup: Bool
@@ -92,6 +94,7 @@ extension ListConnectionsCall {
 struct OffsetReset: ClientCall, LeaderNotification {
     typealias Response = EmptyResponse
     static let id: CallID = 142
+    static let level = ClusterLevel.first
 
     let group: ByteString
     /// The time that the operator has given, in milliseconds since 1970.

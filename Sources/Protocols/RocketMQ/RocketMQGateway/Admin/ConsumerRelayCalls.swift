@@ -8,6 +8,7 @@ import HoldfastRocketMQWire
 struct AskConsumerCall: ClientCall {
     typealias Response = ConsumerAnswer
     static let id: CallID = 150
+    static let level = ClusterLevel.first
 
     enum Kind: UInt8, BinaryCodable {
         case state
@@ -74,6 +75,7 @@ extension RelayTicket {
 /// Notification that brings a request to the consumer's node.
 struct AskConsumerNotification: LeaderNotification {
     static let id: CallID = 151
+    static let level = ClusterLevel.first
 
     let ticket: RelayTicket
     let call: AskConsumerCall
@@ -91,6 +93,7 @@ extension AskConsumerNotification {
 struct ConsumerAnswerCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 152
+    static let level = ClusterLevel.first
 
     let ticket: RelayTicket
     let answer: ConsumerAnswer

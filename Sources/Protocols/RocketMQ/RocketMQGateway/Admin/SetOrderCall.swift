@@ -11,6 +11,7 @@ import HoldfastRocketMQWire
 struct SetOrderCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 163
+    static let level = ClusterLevel.first
 
     /// Name of the group, or stored name of the topic.
     let name: ByteString

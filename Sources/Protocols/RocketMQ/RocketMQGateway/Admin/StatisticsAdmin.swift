@@ -153,10 +153,11 @@ final class StatisticsAdmin {
 }
 
 /// Call that lists the producers of all groups.
-private struct ListProducersCall: ClientCall {
+struct ListProducersCall: ClientCall {
     /// The body of the response to the tool; nil if there are too many producers.
     typealias Response = ByteSlice?
     static let id: CallID = 155
+    static let level = ClusterLevel.first
 
     init() {}
     init(from reader: inout ByteReader) {}

@@ -31,6 +31,7 @@ extension ClientDescription: BinaryCodable {
 struct ReportClientsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 120
+    static let level = ClusterLevel.first
 
     /// Whether this call begins a full report, which has all connections of the node.
     var isFirst: Bool
@@ -60,6 +61,7 @@ extension ReportClientsCall {
 struct ListMembersCall: ClientCall {
     typealias Response = [ByteString]
     static let id: CallID = 121
+    static let level = ClusterLevel.first
 
     let group: ByteString
 }
@@ -72,6 +74,7 @@ extension ListMembersCall {
 /// Notification that a group has gained or lost a member.
 struct MembersChangedNotification: LeaderNotification {
     static let id: CallID = 122
+    static let level = ClusterLevel.first
 
     let group: ByteString
 }
@@ -86,6 +89,7 @@ struct CommitOffsetsCall: ClientCall {
     /// The topics that the client may no longer read. The offsets of all other topics are committed.
     typealias Response = [UInt32]
     static let id: CallID = 123
+    static let level = ClusterLevel.first
 
     struct Offset {
         let key: PartitionKey
@@ -119,6 +123,7 @@ struct FindOffsetCall: ClientCall {
     /// The offset; nil if the group has none.
     typealias Response = Int64?
     static let id: CallID = 124
+    static let level = ClusterLevel.first
 
     enum Kind: UInt8, BinaryCodable {
         case logStart

@@ -12,6 +12,7 @@ struct LockCall: ClientCall {
     /// The requested partitions that the client holds now.
     typealias Response = [PartitionKey]
     static let id: CallID = 125
+    static let level = ClusterLevel.first
 
     let group: ByteString
     let client: ByteString

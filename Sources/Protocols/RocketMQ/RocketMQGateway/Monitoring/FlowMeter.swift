@@ -136,6 +136,7 @@ final class FlowDirectory {
 struct ReportFlowsCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 153
+    static let level = ClusterLevel.first
 
     /// Time on the node's clock, by which the leader recognizes a repeated report. A counter would begin again with
     /// each start of the node.
@@ -160,6 +161,7 @@ extension ReportFlowsCall {
 struct SumFlowsCall: LeaderCall {
     typealias Response = FlowSums
     static let id: CallID = 154
+    static let level = ClusterLevel.first
 
     let keys: [FlowKey]
 }

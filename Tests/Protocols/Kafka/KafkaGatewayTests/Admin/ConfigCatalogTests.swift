@@ -7,6 +7,13 @@ import Testing
 @testable import HoldfastKafkaGateway
 
 struct ConfigCatalogTests {
+    /// A command has the levels of only those settings that the state machine knows.
+    @Test func aSettingOfALaterLevelIsKnownToTheStateMachine() {
+        let known = (ConfigCatalog.ofTopics + ConfigCatalog.ofSubscriptions).map(\.name)
+        let later = (ConfigCatalog.all + ConfigCatalog.ofGroups).filter { $0.level > .first }
+        #expect(later.map(\.name).filter { !known.contains($0) } == [])
+    }
+
     @Test func eachCatalogIsSortedAndAcceptsItsDefaults() {
         for catalog in [ConfigCatalog.all, ConfigCatalog.ofBrokers, ConfigCatalog.ofGroups] {
             let names = catalog.map(\.name)
