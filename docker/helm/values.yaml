@@ -1,6 +1,6 @@
 # The handbook explains the chart: Sources/Handbook/Operations/Kubernetes.md. Values marked "fixed" cannot change later.
 
-# Image built from docker/Dockerfile, with its tag. No public one exists.
+# Image built from docker/Dockerfile, or that of a release, with its tag.
 image: ""
 imagePullSecrets: []
 
@@ -62,9 +62,9 @@ external:
   sourceRanges: []
 
 monitoring:
-  # Adds a ServiceMonitor and a PrometheusRule. Needs the Prometheus Operator.
+  # Adds a ServiceMonitor and PrometheusRules. Needs the Prometheus Operator.
   enabled: false
-  # The rules cover all clusters of one Prometheus, so one release with them is enough.
+  # The alert rules cover all clusters of one Prometheus, so one release with them is enough.
   rules: true
   # Labels by which your Prometheus selects them.
   labels: {}

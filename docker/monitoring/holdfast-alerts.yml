@@ -4,6 +4,9 @@
 # other rules are about what a node cannot know: that it is down, a trend, or what your applications tolerate.
 #
 # "critical" means that clients fail now or soon. The limits for latency and lag are examples: choose your own.
+#
+# Service discovery drops the series `up` of a node that is gone. So the rules remember each cluster and its size for
+# a day. A series holdfast:expected_nodes{job="NAME"}, which the Helm chart records, gives the size without a limit.
 
 groups:
   - name: holdfast-alarms
@@ -48,12 +51,48 @@ groups:
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastClusterDown
-        expr: max by (job) (up{job=~"holdfast.*"}) == 0
+        expr: |
+          group by (job) (holdfast:expected_nodes or last_over_time(up{job=~"holdfast.*"}[1d]))
+          unless on (job) up == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "No node of cluster {{ $labels.job }} is responding"
           description: "Start the nodes. If they are running, check the network and Prometheus's token."
+          runbook: "Operations/Troubleshooting.md#other-alerts"
+
+      - alert: HoldfastNoTargets
+        expr: absent_over_time(up{job=~"holdfast.*"}[1d]) unless on () holdfast:expected_nodes
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus is not scraping any Holdfast cluster"
+          description: "Check that a job's name begins with 'holdfast', and that the job has targets."
+          runbook: "Operations/Troubleshooting.md#other-alerts"
+
+      # A leader proves that a majority is running, even if Prometheus cannot reach it.
+      - alert: HoldfastMajorityDown
+        expr: |
+          2 * count by (job) (up{job=~"holdfast.*"} == 1) <= (
+            max by (job) (holdfast:expected_nodes) or max_over_time(count by (job) (up{job=~"holdfast.*"})[1d:1m])
+          ) unless on (job) holdfast_role{role="leader"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most nodes of cluster {{ $labels.job }} are not responding"
+          description: "Start the nodes. If they are running, check the network and Prometheus's token."
+          runbook: "Operations/Troubleshooting.md#other-alerts"
+
+      - alert: HoldfastNodeMissing
+        expr: |
+          count by (job) (up{job=~"holdfast.*"}) < (
+            max by (job) (holdfast:expected_nodes) or max_over_time(count by (job) (up{job=~"holdfast.*"})[1d:1m])
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus has only {{ $value }} of the nodes of cluster {{ $labels.job }} as targets"
+          description: "Look for pending or deleted pods, and check service discovery."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastNodeDown

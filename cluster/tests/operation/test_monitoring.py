@@ -220,17 +220,81 @@ def test_each_alarm_and_each_alert_has_its_section_in_the_handbook(cluster):
         assert re.search(r"Operations/Troubleshooting.md#(other-alerts|\{\{ \$labels.code }})$", text), name
 
 
+def chart_rules(folder, *values):
+    """Writes the rules of the release `shop` in the namespace `a` to a file, and returns its path."""
+    helm = REPOSITORY / ".build/helm/bin/helm"
+    if not helm.exists():
+        pytest.skip("Helm is missing; --release gets it with micromamba")
+    values = ",".join(["image=i,monitoring.enabled=true,monitoring.tokenSecret=t", *values])
+    text = subprocess.check_output([helm, "template", "shop", REPOSITORY / "docker/helm", "-n=a", "--set", values])
+    rules = [item for item in yaml.safe_load_all(text) if item and item["kind"] == "PrometheusRule"]
+    path = folder / "chart.yml"
+    path.write_text(json.dumps({"groups": [group for item in rules for group in item["spec"]["groups"]]}))
+    return path
+
+
+# Values of `up`, one for each minute.
+UP, GONE, NEVER = "1x2000", "1x10 stale", "_"
+
+
+@pytest.mark.parametrize(
+    "nodes, minutes, plain, chart",
+    [
+        ((UP, UP, UP), 20, [], []),
+        ((UP, UP, "1x18 stale 1x10"), 20, [], []),
+        ((UP, UP, GONE), 20, ["NodeMissing"], ["NodeMissing"]),
+        ((UP, UP, NEVER), 20, [], ["NodeMissing"]),
+        ((UP, GONE, GONE), 20, ["MajorityDown", "NodeMissing"], ["MajorityDown", "NodeMissing"]),
+        ((GONE, GONE, GONE), 13, ["ClusterDown"], ["ClusterDown"]),
+        ((GONE, GONE, GONE), 300, ["ClusterDown"], ["ClusterDown"]),
+        ((NEVER, NEVER, NEVER), 5, [], ["ClusterDown"]),
+    ],
+)
+@pytest.mark.slow
+def test_vanished_nodes_fire_alerts_beside_a_healthy_cluster(nodes, minutes, plain, chart, prometheus, scratch):
+    values = {f"up{{job='holdfast-shop.a',instance='{node}'}}": up for node, up in enumerate(nodes)}
+    values |= {f"up{{job='holdfast-shop.b',instance='{node}'}}": UP for node in range(3)}
+    values["holdfast_role{job='holdfast-shop.b',instance='1',role='leader'}"] = UP
+    assert_series_fire(plain, values, "1m", minutes, RULES, prometheus, scratch)
+    assert_series_fire(chart, values, "1m", minutes, chart_rules(scratch), prometheus, scratch)
+
+
+@pytest.mark.slow
+def test_a_prometheus_without_any_node_pages(prometheus, scratch):
+    assert_series_fire(["NoTargets"], {}, "1m", 5, RULES, prometheus, scratch)
+    assert_series_fire(["ClusterDown"], {}, "1m", 5, chart_rules(scratch), prometheus, scratch)
+
+
+@pytest.mark.slow
+def test_a_release_without_alert_rules_still_records_its_size(scratch):
+    [group] = json.loads(chart_rules(scratch, "monitoring.rules=false,replicas=5").read_text())["groups"]
+    assert [(rule["expr"], rule["labels"]) for rule in group["rules"]] == [("vector(5)", {"job": "holdfast-shop.a"})]
+
+
+@pytest.mark.slow
+def test_a_leader_proves_that_nodes_which_cannot_be_scraped_are_running(prometheus, scratch):
+    values = {f"up{{job='holdfast',instance='{node}'}}": up for node, up in enumerate("100")}
+    assert_firing(["MajorityDown", "NodeDown"], values, 5, prometheus, scratch)
+    values["holdfast_role{job='holdfast',instance='0',role='leader'}"] = "1"
+    assert_firing(["NodeDown"], values, 5, prometheus, scratch)
+
+
 def assert_firing(firing, values, minutes, prometheus, scratch):
+    """Checks the alerts for constant `values`. Another cluster is healthy."""
+    values = {"up{job='holdfast.healthy',instance='1'}": 1, **values}
+    series = {name: f"{value}+0x{4 * minutes}" for name, value in values.items()}
+    assert_series_fire(firing, series, "15s", minutes, RULES, prometheus, scratch)
+
+
+def assert_series_fire(firing, series, interval, minutes, rules, prometheus, scratch):
     (scratch / "test.yml").write_text(
         json.dumps(
             {
-                "rule_files": [str(RULES)],
+                "rule_files": [str(rules)],
                 "tests": [
                     {
-                        "interval": "15s",
-                        "input_series": [
-                            {"series": name, "values": f"{value}+0x{4 * minutes}"} for name, value in values.items()
-                        ],
+                        "interval": interval,
+                        "input_series": [{"series": name, "values": values} for name, values in series.items()],
                         "promql_expr_test": [
                             {
                                 "expr": "group by (alertname) (ALERTS{alertstate='firing'})",
