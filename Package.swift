@@ -61,7 +61,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Server", dependencies: ["ManagementAPI"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient"]),
         .target(name: "CLICore", dependencies: ["SystemIO", "HoldfastClient", "Reports"]),
-        .target(name: "CLI", dependencies: ["Spool", "CLICore"]),
+        .target(name: "CLI", dependencies: ["Spool", "CLICore", "CVersion"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
     ],
     "System": [
@@ -71,6 +71,8 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "CPosix"),
         .target(name: "CChecksum"),
         .target(name: "CWebUIAccess", dependencies: ["WebUI"]),
+        .target(name: "CCommit"),
+        .target(name: "CVersion", dependencies: ["CCommit"]),
         .systemLibrary(
             name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .systemLibrary(name: "CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
@@ -191,6 +193,10 @@ for target in package.targets where target.type != .system {
     if target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
 }
 
+// The scripts in cluster/ and docker/ set CLUSTER_COMMIT.
+let commit = Context.environment["CLUSTER_COMMIT"] ?? "unknown"
+package.targets.first { $0.name == "CCommit" }?.cSettings = [.define("HOLDFAST_COMMIT", to: "\"\(commit)\"")]
+
 // MARK: Dependencies
 
 func name(of dependency: Target.Dependency) -> String {
@@ -222,9 +228,10 @@ if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").ma
 // SwiftPM compiles a module again only if one of its direct dependencies has changed. That is not enough: a new stored
 // property of a type in A changes the size of the types in B that contain it, but not B's module file. A module that
 // uses only B would keep the old sizes. So each target lists all that it depends on; cluster/dev/check-incremental
-// tests it. WebUI is the exception, because Swift code does not see its contents.
-for target in package.targets where target.name != "CWebUIAccess" && !target.dependencies.isEmpty {
-    let names = withDependencies([target.name]).subtracting([target.name, "WebUI"])
+// tests it. WebUI and CCommit are exceptions, because Swift code does not see their contents.
+for target in package.targets where !target.dependencies.isEmpty {
+    let hidden = Set(["WebUI", "CCommit"]).subtracting(nearest[target.name, default: []])
+    let names = withDependencies([target.name]).subtracting(hidden).subtracting([target.name])
     target.dependencies = names.sorted().map { .byName(name: $0) }
 }
 

@@ -29,6 +29,8 @@ enum Layers {
         "CSystem": [],
         "WebUI": [],
         "CWebUIAccess": ["WebUI"],
+        "CCommit": [],
+        "CVersion": ["CCommit"],
         "CChecksum": [],
         "Bytes": ["CChecksum"],
         "Ports": ["Bytes"],
@@ -99,7 +101,7 @@ enum Layers {
         "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Reports", "Bytes"]),
         "CLI": cores.union(codecs).union([
             "CLICore", "Compression", "Configuration", "AdminAPI", "Server", "Spool", "SystemIO", "HoldfastClient",
-            "ObjectStorage", "Reports",
+            "ObjectStorage", "Reports", "CVersion",
         ]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": [

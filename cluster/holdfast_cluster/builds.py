@@ -11,6 +11,7 @@ import json
 import os
 import re
 import select
+import shutil
 import subprocess
 import sys
 import time
@@ -166,6 +167,7 @@ class Build:
         self, command: list[str], targets: Sequence[str], log: BinaryIO, progress: Progress, niceness: int
     ) -> None:
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
+        environment["CLUSTER_COMMIT"] = commit_of(self.package)
         with session(
             command, niceness, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0
         ) as process:
@@ -197,6 +199,17 @@ class Build:
                 sources = sorted((self.package / module_folders()[module]).glob("*.c"))
                 found += [outputs.with_name(f"{source.name}.o") for source in sources]
         return found
+
+
+def commit_of(package: Path) -> str:
+    """Commit for `holdfast version`, with "-dirty" after local changes. Without a clone, CLUSTER_COMMIT can name it."""
+    if given := os.environ.get("CLUSTER_COMMIT"):
+        return given
+    # Without .git, git would describe a repository further up.
+    if not (package / ".git").exists() or not shutil.which("git"):
+        return "unknown"
+    command = ["git", "-C", package, "describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout.strip() or "unknown"
 
 
 def passed_to(tool: str, *flags: str) -> tuple[str, ...]:

@@ -5,7 +5,16 @@ import subprocess
 
 import pytest
 
-from holdfast_cluster.builds import BUILDS, DEVELOPMENT, RELEASE, RELEASE_TESTS, Progress, copy_package, package_targets
+from holdfast_cluster.builds import (
+    BUILDS,
+    DEVELOPMENT,
+    RELEASE,
+    RELEASE_TESTS,
+    Progress,
+    commit_of,
+    copy_package,
+    package_targets,
+)
 from holdfast_cluster.paths import REPOSITORY
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
@@ -19,11 +28,30 @@ def dependencies():
 def test_each_target_lists_the_dependencies_of_its_dependencies(dependencies):
     assert "Raft" in dependencies["KafkaGateway"]
     for name, direct in dependencies.items():
-        assert set().union(*(dependencies[other] for other in direct)) - {"WebUI"} <= direct, name
+        assert set().union(*(dependencies[other] for other in direct)) - {"WebUI", "CCommit"} <= direct, name
 
 
 def test_no_swift_module_depends_on_the_web_ui_or_on_a_program_that_contains_it(dependencies):
     assert [name for name, direct in dependencies.items() if direct & {"WebUI", "holdfast"}] == ["CWebUIAccess"]
+
+
+def test_no_swift_module_depends_on_the_commit(dependencies):
+    assert [name for name, direct in dependencies.items() if "CCommit" in direct] == ["CVersion"]
+
+
+def test_the_commit_is_that_of_the_clone_or_a_given_one(scratch, monkeypatch):
+    monkeypatch.delenv("CLUSTER_COMMIT", raising=False)
+    (scratch / "copy").mkdir()
+    (scratch / "file").write_text("one")
+    git = ["git", "-C", scratch, "-c", "user.name=n", "-c", "user.email=n@example.com"]
+    for words in ("init", "add file", "commit -m first", "tag -am first v1"):
+        subprocess.run([*git, *words.split()], check=True, capture_output=True)
+    commit = subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
+    assert (commit_of(scratch), commit_of(scratch / "copy")) == (commit, "unknown")
+    (scratch / "file").write_text("changed")
+    assert commit_of(scratch) == f"{commit}-dirty"
+    monkeypatch.setenv("CLUSTER_COMMIT", "abc")
+    assert commit_of(scratch / "copy") == "abc"
 
 
 def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(dependencies):
