@@ -12,8 +12,12 @@ extension Command {
     private static let devFlags = [
         Flag("host", "NAME", "accept clients from other hosts or containers, and advertise this host name"),
         Flag("data", "DIR", "data directory [a temporary directory, deleted on exit]"),
+        Flag(switch: "free-ports", "use port 0 instead of each default port, so that several nodes can run at once"),
         Flag("kafka-listen", "HOST:PORT", "address for Kafka clients", default: "127.0.0.1:9092"),
         Flag("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", default: "127.0.0.1:5672"),
+        Flag(
+            "management-listen", "HOST:PORT|off",
+            "address of the RabbitMQ management API [port 15672, or 0 if the AMQP port is 0]"),
         Flag(
             "rocketmq-listen", "HOST:PORT|off", "address of the RocketMQ name server; the broker uses this port + 1035",
             default: "127.0.0.1:9876"),
@@ -29,9 +33,11 @@ extension Command {
             The node serves all protocols and the web UI until it receives SIGTERM or SIGINT (Ctrl-C). It prints its
             addresses when it is ready. Messages are not replicated, and authentication is off.
 
+            For a listener with port 0, the system chooses a free port. The node prints and advertises that port.
+
             Settings of 'holdfast serve' can be passed as environment variables, such as HOLDFAST_DEFAULT_PARTITIONS=3.
             """,
-        examples: ["holdfast dev", "holdfast dev --data ./holdfast-data"]
+        examples: ["holdfast dev", "holdfast dev --free-ports", "holdfast dev --data ./holdfast-data"]
     ) { arguments throws(CommandError) in
         let parent = Environment.variables["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let temporary = "\(parent)/holdfast-dev-\(String(SystemEntropy().next(), radix: 36))"
@@ -45,7 +51,7 @@ extension Command {
         let configuration: Configuration
         do throws(ConfigurationError) {
             let values = try SettingValues(arguments: words, environment: nodeEnvironment, readFile: readConfiguration)
-            configuration = try .dev(values, data: temporary, host: host)
+            configuration = try .dev(values, data: temporary, host: host, usesFreePorts: arguments.has("free-ports"))
         } catch {
             throw .usage(error.description)
         }
@@ -53,7 +59,8 @@ extension Command {
             return try DevNode(configuration: configuration, isTemporary: configuration.data == temporary).run()
         } catch {
             guard case ServerError.system = error else { throw error as? CommandError ?? .failed("\(error)") }
-            throw .failed("\(error)\n'holdfast help dev' lists the flags that choose other ports.")
+            throw .failed(
+                "\(error)\nAdd --free-ports, or see 'holdfast help dev' for the flags that choose other ports.")
         }
     }
 }
@@ -81,8 +88,9 @@ private struct DevNode {
         unlink(link)
         symlink("/proc/\(getpid())/root\(try TextFile.absolutePath(configuration.data))/\(ClusterKey.fileName)", link)
         defer { unlink(link) }
+        let text = greeting(key, addresses: server.publicAddresses)
         server.onReady = {
-            do throws(CommandError) { try Output.printAll(greeting(key)) } catch { Console.error(error.reason) }
+            do throws(CommandError) { try Output.printAll(text) } catch { Console.error(error.reason) }
         }
         return server.run()
     }
@@ -111,8 +119,8 @@ private struct DevNode {
         return try ClusterKey.read(inDirectory: disk.root)
     }
 
-    private func greeting(_ key: ClusterKey?) -> String {
-        var rows = configuration.publicAddresses
+    private func greeting(_ key: ClusterKey?, addresses: [(name: String, address: String)]) -> String {
+        var rows = addresses
         if let key, !configuration.checksClients { rows.append(("admin token", AdminToken(.admin, key: key).text)) }
         rows.append(("data", configuration.data + (isTemporary ? " (deleted on exit; --data DIR keeps it)" : "")))
         let width = (rows.map(\.name.count).max() ?? 0) + 2

@@ -80,13 +80,14 @@ package struct Configuration: Sendable {
     package var access: AccessConfiguration
     package var management: ManagementConfiguration
 
-    package init(_ values: SettingValues) throws(ConfigurationError) {
-        data = try values.text("data")
-        node = try Self.nodeID(values)
+    package init(_ given: SettingValues) throws(ConfigurationError) {
+        data = try given.text("data")
+        node = try Self.nodeID(given)
+        peers = try given.addresses("peers")
+        let values = try given.withDerivedDefaults(peer: peers[node])
         formatsItself = try values.boolean("auto-format")
         peerListen = try values.address("peer-listen")
         adminListen = try values.address("admin-listen")
-        peers = try values.addresses("peers")
         trust = try TrustConfiguration(values)
         bucket = try Self.bucket(values)
         isBucketOff = try values.optionalText("object-store") == "off"
@@ -134,6 +135,7 @@ package struct Configuration: Sendable {
         let needsAuthentication = access.checksClients || access.anonymousReads != .everything
         management = try ManagementConfiguration(values, needsAuthentication: needsAuthentication)
         try checkConsistency()
+        if try values.boolean("require-tls") { try checkThatAllPortsRequireTLS() }
     }
 
     private static func nodeID(_ values: SettingValues) throws(ConfigurationError) -> NodeID {

@@ -55,6 +55,9 @@ package struct Setting: Sendable {
         Setting(
             "cluster-key-file", "FILE",
             "cluster key, as 32 bytes or as text (default: cluster.key in the data directory)"),
+        Setting(
+            "listen-host", "HOST",
+            "host for the default Kafka, AMQP, admin and peer ports, such as 0.0.0.0; peers then gives the peer port"),
         Setting("peer-listen", "HOST:PORT", "address to listen on for other nodes", "127.0.0.1:7001"),
         Setting(
             "peers", "1=HOST:PORT,...",
@@ -114,6 +117,12 @@ package struct Setting: Sendable {
     ]
 
     private static let security: [Setting] = [
+        Setting(
+            "require-tls", "true|false",
+            """
+            allow no port without TLS; the default ports become 9093 for Kafka with SASL, 5671 for AMQP, and HTTPS for \
+            admin-listen
+            """, "false"),
         Setting("tls-certificate", "FILE", "certificate chain of the node, PEM"),
         Setting("tls-key", "FILE", "private key for tls-certificate, PEM"),
         Setting("tls-client-ca", "FILE", "require client certificates signed by one of these CAs, PEM"),
@@ -128,9 +137,10 @@ package struct Setting: Sendable {
             "file with NAME:PASSWORD of an administrator that a new cluster creates once; set on all nodes"),
         Setting("definitions-file", "FILE", "RabbitMQ definitions that a new cluster imports once; set on all nodes"),
         Setting(
-            "peer-tls-certificate", "FILE", "certificate with the common name node-N, PEM; enables TLS between nodes"),
-        Setting("peer-tls-key", "FILE", "private key for peer-tls-certificate, PEM"),
-        Setting("peer-tls-ca", "FILE", "CAs that sign the peer certificates, PEM"),
+            "peer-tls-certificate", "FILE",
+            "certificate with the common name node-N, PEM (default: tls-certificate)"),
+        Setting("peer-tls-key", "FILE", "private key for peer-tls-certificate, PEM (default: tls-key)"),
+        Setting("peer-tls-ca", "FILE", "CAs that sign the peer certificates, PEM; enables TLS between nodes"),
     ]
 
     private static let monitoring: [Setting] = [

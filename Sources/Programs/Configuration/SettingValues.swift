@@ -30,7 +30,13 @@ package struct SettingValues: Sendable {
 
     /// These values, and those of `defaults` for the settings that are not given.
     func withDefaults(_ defaults: [String: String]) -> SettingValues {
-        SettingValues(values.merging(defaults) { given, _ in given })
+        replacing(defaults.filter { !isGiven($0.key) })
+    }
+
+    func replacing(_ changes: [String: String]) -> SettingValues {
+        var copy = self
+        copy.values.merge(changes) { _, changed in changed }
+        return copy
     }
 
     private static func parse(
@@ -168,8 +174,10 @@ package struct SettingValues: Sendable {
 
     package func address(_ name: String) throws(ConfigurationError) -> Address {
         let value = try text(name)
-        guard let address = Address(value) else { throw ConfigurationError("\(name) '\(value)' is not HOST:PORT") }
-        return address
+        if let address = Address(value) { return address }
+        guard value.hasSuffix(":0") else { throw ConfigurationError("\(name) '\(value)' is not HOST:PORT") }
+        throw ConfigurationError(
+            "\(name) '\(value)' needs a fixed port; only the listeners of 'holdfast dev' accept port 0")
     }
 
     package func optionalAddress(_ name: String) throws(ConfigurationError) -> Address? {

@@ -40,6 +40,8 @@ package final class ManagementPort: AdminHandler {
     }
 
     package var context: AdminContext { api.context }
+    /// Addresses of the open ports of the management API and of AMQP.
+    package var addresses: [Address] { api.listeners.map(\.address) }
     private var settings: ManagementConfiguration { context.configuration.management }
 
     package func open() throws(ServerError) {

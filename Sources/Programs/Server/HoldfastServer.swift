@@ -135,6 +135,11 @@ package final class HoldfastServer {
     /// Address of the gateway's main listener; nil if the gateway has no listener.
     package func address(of gateway: any Gateway) -> Address? { listeners.address(of: gateway) }
 
+    /// Name of each open listener and of the web UI, with the address at which clients reach it.
+    package var publicAddresses: [(name: String, address: String)] {
+        configuration.publicAddresses(management: admin.management.addresses)
+    }
+
     /// Prepares the import of `definitions-file`, if that is set. `read` gets its path and its maximum size.
     package func loadDefinitions<Failure>(_ read: (String, Int) throws(Failure) -> String) throws(Failure) {
         guard let path = configuration.access.definitionsFile else { return }

@@ -112,6 +112,15 @@ int holdfast_listen(const struct holdfast_address *address, int backlog) {
     return fd;
 }
 
+int holdfast_reserve(const struct holdfast_address *address) {
+    int fd = new_socket(address), on = 1;
+    if (fd < 0) return fd;
+    // SO_REUSEADDR comes after bind, so that two reservations of one port conflict.
+    if (bind(fd, (const struct sockaddr *)address->bytes, address->length)) return failed(fd);
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on)) return failed(fd);
+    return fd;
+}
+
 int holdfast_suspend_listening(int fd) {
     // Two sockets with SO_REUSEADDR can share a port while neither listens.
     int off = 0;

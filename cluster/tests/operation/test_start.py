@@ -1,15 +1,17 @@
 """`holdfast dev`, and what nodes and spools tell systemd."""
 
 import os
+import re
 import signal
 import socket
 import subprocess
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from urllib.request import urlopen
 
 import pytest
 
 from holdfast_cluster import remoting
+from holdfast_cluster.management import Management
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.ports import BROKER_OFFSET, free_ports
 from holdfast_cluster.processes import session
@@ -30,9 +32,10 @@ def flags(port, host="127.0.0.1"):
 
 
 @contextmanager
-def dev(scratch, *words, stop=signal.SIGINT):
+def dev(scratch, *words, stop=signal.SIGINT, **variables):
     """Runs `holdfast dev`, and yields what it prints when it is ready."""
-    with session([require_binary(), "dev", *words], stdout=subprocess.PIPE, text=True, env={"TMPDIR": scratch}) as node:
+    variables["TMPDIR"] = scratch
+    with session([require_binary(), "dev", *words], stdout=subprocess.PIPE, text=True, env=variables) as node:
         greeting = ""
         while "only one copy" not in greeting:
             greeting += next(node.stdout)
@@ -79,6 +82,75 @@ def test_dev_serves_its_own_commands_if_its_kafka_port_is_published_as_another(s
     with dev(scratch, *flags(port, "0.0.0.0"), f"--kafka-advertise={published}"), Connection(port["kafka"]) as kafka:
         assert kafka.metadata()["addresses"] == {1: published}
         assert run("produce", "orders", "--bootstrap", f"127.0.0.1:{port['kafka']}", stdin="one\n")[0] == 0
+
+
+def printed_ports(greeting):
+    return {name: int(port) for name, port in re.findall(r"^  (\S.*?)  +(?:http://)?127.0.0.1:(\d+)", greeting, re.M)}
+
+
+@pytest.mark.slow
+def test_several_dev_nodes_serve_and_advertise_the_ports_that_the_system_chooses(scratch):
+    zeros = dict.fromkeys(("kafka", "amqp", "rocketmq", "admin"), 0)
+    choices = (["--free-ports"], flags(zeros), flags({**zeros, "management": 0}, "0.0.0.0"))
+    with ExitStack() as stack:
+        nodes = [printed_ports(stack.enter_context(dev(scratch, *words))) for words in choices]
+        assert len({number for port in nodes for number in port.values()}) == 6 * len(nodes)
+        for port in nodes:
+            with remoting.Connection(port["rocketmq"]) as names, remoting.Connection(port["rocketmq broker"]) as broker:
+                assert broker.send("orders", b"one").ok().number("queueOffset") == 0
+                assert names.brokers("orders") == {"holdfast-0": f"127.0.0.1:{port['rocketmq broker']}"}
+            with Connection(port["kafka"]) as kafka:
+                assert kafka.metadata()["addresses"] == {1: f"127.0.0.1:{port['kafka']}"}
+            with Client(port["amqp"]) as amqp:
+                amqp.channel.queue_declare("jobs", durable=True)
+            assert Management(port["management"])("GET queues/%2F/jobs")["name"] == "jobs"
+            assert run("consume", "orders", "--admin", f"127.0.0.1:{port['web UI']}")[1] == "one\n"
+
+
+@pytest.mark.slow
+def test_dev_chooses_ports_for_further_listeners_and_creates_the_first_user(scratch):
+    (scratch / "user").write_text("ann:a-long-password")
+    variables = {
+        "HOLDFAST_SASL_PORT_OFFSET": "1",
+        "HOLDFAST_LISTENERS": "kafka:other=127.0.0.1:0",
+        "HOLDFAST_FIRST_USER_FILE": str(scratch / "user"),
+    }
+    with dev(scratch, "--free-ports", **variables) as greeting:
+        for name in ("kafka-sasl", "kafka-sasl:other"):
+            words = ("--bootstrap", f"127.0.0.1:{printed_ports(greeting)[name]}", "--login", "ann")
+            assert run("produce", "orders", *words, stdin="one\n", HOLDFAST_PASSWORD="a-long-password")[0] == 0
+
+
+@pytest.mark.parametrize("kind", ["kafka", "amqp", "management", "rocketmq", "admin", "peer"])
+def test_serve_refuses_port_0(kind):
+    code, _, errors = run("serve", "--data=d", "--node-id=1", "--peers=1=a:1", f"--{kind}-listen=127.0.0.1:0")
+    assert code == 2 and f"{kind}-listen '127.0.0.1:0' needs a fixed port" in errors
+
+
+@pytest.mark.parametrize(
+    "flag, expected",
+    [
+        ("--plain-listener=true", "opens 127.0.0.1:9092 without TLS"),
+        ("--sasl-port-offset=2", "opens 127.0.0.1:9094 without TLS"),
+        ("--amqp-listen=a:1", "opens a:1 without TLS"),
+        ("--rocketmq-listen=a:1", "opens a:1 without TLS"),
+        ("--management-listen=a:1", "opens a:1 without TLS"),
+        ("--listeners=kafka:other=a:1", "opens a:1 without TLS"),
+        ("--admin-tls=false", "opens 127.0.0.1:8081 without TLS"),
+        ("--listen-host=0.0.0.0", "set peer-tls-ca"),
+        ("--listen-host=a:1", "listen-host 'a:1' is not a host name"),
+    ],
+)
+def test_require_tls_refuses_every_port_without_tls(flag, expected):
+    settings = "--data=d --node-id=1 --peers=1=a:1 --require-tls=true --tls-certificate=c --tls-key=k"
+    code, _, errors = run("serve", *settings.split(), flag)
+    assert code == 2 and expected in errors
+
+
+def test_version_names_the_commit_and_the_libraries():
+    lines = dict(line.split(" ", 1) for line in run("version")[1].splitlines())
+    assert re.fullmatch(r"[0-9a-f]{40}(-dirty)?|unknown", lines["commit"])
+    assert all(re.match(r"\d+\.\d+", lines[name]) for name in ("OpenSSL", "libcurl", "nghttp2", "zlib", "glibc"))
 
 
 def test_a_new_key_is_secret_and_never_replaced(scratch):

@@ -59,7 +59,8 @@ extension Command {
         flags: [contextFlag] + addFlags,
         details: """
             With --login, the command prompts for the password or reads it from the first line of standard input;
-            HOLDFAST_PASSWORD is ignored. With --password-file, only the path of the file is saved.
+            HOLDFAST_PASSWORD is ignored. With --password-file, only the path of the file is saved. Repeating the command
+            changes nothing, and it never overwrites a context that has other values.
 
             Contexts are stored in $XDG_CONFIG_HOME/holdfast/contexts, usually ~/.config/holdfast/contexts. Only you can
             read this file.
@@ -82,7 +83,9 @@ extension Command {
         if let user = context.values["login"], context.values["password-file"] == nil {
             context.values["password"] = try Password.readInput("password of \(user): ")
         }
-        try ContextFile.update { file throws(CommandError) in try file.add(context) }
+        try ContextFile.update { file throws(CommandError) in
+            if !file.contexts.contains(context) { try file.add(context) }
+        }
         try Output.printAll("added '\(name)'; to use it by default: holdfast context use \(name)\n")
         return 0
     }

@@ -106,8 +106,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             // A port that accepts clients without TLS gains nothing by asking the others for a certificate.
             files = TLSFiles(certificate: certificate, key: key, clientAuthorities: nil)
         }
-        let usual = Self.brokerOffset + ShardPorts.count * shard
-        let offset = UInt16(try values.integer("rocketmq-broker-port-offset", default: usual))
+        let offset = try Self.brokerPortOffset(values)
         for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
             let setting = "\(kind.rawValue)-listen"
             let address = try values.address(setting)
@@ -133,6 +132,12 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             port.optionalTLSFiles = files
             try add(port, reachedAt: advertised, brokerOffset: offset)
         }
+    }
+
+    /// Distance from a name server's port to its broker's.
+    static func brokerPortOffset(_ values: SettingValues) throws(ConfigurationError) -> UInt16 {
+        let usual = brokerOffset + ShardPorts.count * (try values.integer("shard"))
+        return UInt16(try values.integer("rocketmq-broker-port-offset", default: usual))
     }
 
     /// Adds the two ports of a listener. Routes name only the broker's.

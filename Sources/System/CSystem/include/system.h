@@ -69,6 +69,8 @@ void holdfast_address_text(const struct holdfast_address *address, char *text, s
 void holdfast_error_text(int error, char *text, size_t capacity);
 
 int holdfast_listen(const struct holdfast_address *address, int backlog);
+/// Returns a socket that holds a port without listening. `holdfast_listen` can still open that port.
+int holdfast_reserve(const struct holdfast_address *address);
 /// Makes a listening socket refuse connections. It keeps its port, so no other socket can take that meanwhile.
 int holdfast_suspend_listening(int fd);
 int holdfast_resume_listening(int fd, int backlog);
