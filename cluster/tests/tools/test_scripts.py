@@ -80,7 +80,8 @@ def test_a_wrong_size_is_refused_before_anything_is_built():
 @pytest.mark.slow
 def test_scripts_pass_shellcheck():
     scripts = [*COMMANDS, *REPOSITORY.glob("cluster/lib/*.sh"), REPOSITORY / ".ci" / "run"]
-    scripts += [REPOSITORY / "docker/package", REPOSITORY / "docker/release", *REPOSITORY.glob("docker/package.d/p*")]
+    scripts += [*(REPOSITORY / "docker" / name for name in ("libraries", "package", "release"))]
+    scripts += [*REPOSITORY.glob("docker/package.d/p*")]
     done = subprocess.run(["shellcheck", "-x", *map(str, scripts)], capture_output=True, text=True, cwd=REPOSITORY)
     assert done.returncode == 0, done.stdout
 
