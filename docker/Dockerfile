@@ -1,7 +1,8 @@
 # Build from the top of the repository:  docker build -f docker/Dockerfile -t holdfast .
 # One node for tests:  docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:8081:8081 holdfast dev
 #
-# Dockerfile.dockerignore keeps build folders and local clusters out of the build context.
+# .dockerignore keeps build folders, local clusters and .git out of the build context. To let `holdfast version` show
+# the commit, add --build-arg CLUSTER_COMMIT=$(git rev-parse HEAD).
 # docker/release replaces the first stage with the files of a program that is built already.
 #
 # The image contains one static binary, root certificates and licences: no shell, no C library and no packages to
@@ -10,7 +11,12 @@
 
 FROM swift:6.3-bookworm AS build
 WORKDIR /source
+# The libraries have a layer of their own, which outlives changes of the sources. Build with --no-cache to update them.
+COPY cluster/lib/needs.sh cluster/lib/
+COPY docker/libraries docker/
+RUN docker/libraries install
 COPY . .
+ARG CLUSTER_COMMIT
 RUN docker/package --image-files /out
 
 FROM scratch

@@ -52,7 +52,7 @@ services:
   # Creates the cluster key at the first start, and exits.
   key:
     <<: *image
-    build: {context: .., dockerfile: docker/Dockerfile}
+    build: {context: .., dockerfile: docker/Dockerfile, args: [CLUSTER_COMMIT]}
     command: ["new-key", "--folder=/data"]
     network_mode: none
     volumes: ["key:/data"]

@@ -390,23 +390,33 @@ require_devtools() {
     export CLUSTER_DEVTOOLS
 }
 
-# Installs what the tests of the image and of the Debian package need, and a clean Debian with systemd in .build/debian.
-# Only root can run them.
+# Installs what the tests of the image and of the Debian package need: a clean Debian with systemd in .build/debian, and
+# one with the packages of Swift's image in .build/swift-base. Only root can run these tests.
 require_containers() {
-    local tree="$repository/.build/debian"
     install_from_conda containers docker-compose==5.5.1 actionlint==1.7.12
     [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null || return 0
     require_packages podman runc containernetworking-plugins golang-github-containernetworking-plugin-dnsname \
-        dnsmasq-base iptables debootstrap
+        dnsmasq-base iptables debootstrap slirp4netns
     if [ ! -d "$repository/.build/testcontainers" ]; then
         quietly "$venv/bin/python3" -m pip install --target "$repository/.build/testcontainers" \
             testcontainers==4.15.0 || fail "pip could not install testcontainers"
     fi
+    install_debian debian systemd,adduser
+    install_debian swift-base "$swift_image_packages"
+}
+
+# Packages that the image swift:6.3-bookworm adds to debian:12. It gets ca-certificates as a recommendation of git.
+swift_image_packages=binutils,ca-certificates,gcc,git,libcurl4-openssl-dev,libedit-dev,libicu-dev,libncurses-dev
+swift_image_packages+=,libpython3-dev,libsqlite3-dev,libstdc++-12-dev,libxml2-dev,pkg-config,tzdata,uuid-dev
+
+# install_debian NAME PACKAGE,...: installs a minimal Debian with these packages in .build/NAME.
+install_debian() {
+    local tree="$repository/.build/$1"
     [ ! -d "$tree" ] || return 0
     say "installing Debian into ${tree#"$repository/"}/"
     rm -rf "$tree.new"
     # In a namespace of its own, an interrupted debootstrap leaves no mounts behind.
-    if quietly unshare --mount debootstrap --variant=minbase --include=systemd,adduser bookworm "$tree.new"; then
+    if quietly unshare --mount debootstrap --variant=minbase --include="$2" bookworm "$tree.new"; then
         mv "$tree.new" "$tree"
     else
         say "debootstrap failed; the test that needs it will be skipped"

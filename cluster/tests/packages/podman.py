@@ -24,17 +24,17 @@ network_config_dir = "{folder}/networks"
 """
 STORAGE = """
 [storage]
-driver = "vfs"
+driver = "{driver}"
 runroot = "/run/containers"
 graphroot = "{folder}/storage"
 """
 
 
-def shell(script, code=0, stdin=""):
+def shell(script, code=0, stdin="", seconds=5 * SECONDS):
     """Runs a script, checks its exit code, and returns its output. After an expected failure, returns its errors."""
     print("$", script)
     done = subprocess.run(
-        ["bash", "-eo", "pipefail", "-c", script], input=stdin, capture_output=True, text=True, timeout=5 * SECONDS
+        ["bash", "-eo", "pipefail", "-c", script], input=stdin, capture_output=True, text=True, timeout=seconds
     )
     assert done.returncode == code, f"exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return (done.stderr if code else done.stdout).strip()
@@ -51,10 +51,10 @@ def wait_healthy(*containers):
 
 
 @contextmanager
-def engine():
+def engine(driver="vfs"):
     """Prepares podman, and serves Docker's API. Prints the containers' logs after a failure, and removes them."""
     for name, text in (("CONTAINERS_CONF", SETTINGS), ("CONTAINERS_STORAGE_CONF", STORAGE)):
-        Path(name).write_text(text.format(folder=Path.cwd()))
+        Path(name).write_text(text.format(folder=Path.cwd(), driver=driver))
         os.environ[name] = str(Path(name).resolve())
     os.environ["DOCKER_HOST"] = "unix:///run/podman.sock"
     shell(

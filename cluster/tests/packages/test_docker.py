@@ -71,6 +71,11 @@ def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     assert "INTERP" not in kinds and "DYNAMIC" not in kinds
 
 
+def test_a_change_of_the_sources_does_not_install_the_libraries_again():
+    steps = [f"{instruction} {words}" for stage, instruction, words in instructions() if stage == 1]
+    assert steps.index("RUN docker/libraries install") < steps.index("COPY . .")
+
+
 @pytest.mark.slow(seconds=420)
 @pytest.mark.timeout(3600)
 def test_the_program_of_a_package_is_small(scratch):

@@ -4,12 +4,15 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.processes import session
+from holdfast_cluster.testing.apt import apt_configuration
+from holdfast_cluster.waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
 BUILD = REPOSITORY / ".build"
@@ -42,21 +45,37 @@ def require(*needs):
             pytest.skip(f"{need} is missing; cluster/test --all installs it on Debian, with root and micromamba")
 
 
-def tell(story, folder, release):
+def require_podman():
+    if subprocess.run([*NAMESPACES, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
+        pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
+    require("podman", "runc")
+
+
+def tell(story, folder, release, **variables):
     """Runs a function of container_stories.py in namespaces of its own."""
+    run_in_namespaces([HERE / "container_stories.py", story, release], folder, variables, seconds=700)
+
+
+def run_in_namespaces(words, folder, variables, seconds, is_online=False):
     variables = {
+        **variables,
         "PATH": f"{TOOLS}:/usr/sbin:/sbin:{os.environ['PATH']}",
         "HOME": str(folder),
         "PYTHONPATH": str(REPOSITORY / "cluster"),
         "CLUSTER_HOLDFAST": str(require_binary()),
     }
-    command = [*NAMESPACES, sys.executable, "-u", HERE / "container_stories.py", story, release]
+    command = [*NAMESPACES, sys.executable, "-u", *words]
     with (
         open(folder / "output", "w") as log,
         session(command, cwd=folder, env=variables, stdout=log, stderr=log) as process,
+        ExitStack() as stack,
     ):
+        if is_online:
+            own = os.readlink("/proc/self/ns/net")
+            wait_until(lambda: os.readlink(f"/proc/{process.pid}/ns/net") != own, 30, "the network namespace")
+            stack.enter_context(session(["slirp4netns", "--configure", str(process.pid), "tap0"], stderr=log))
         try:
-            code = process.wait(700)
+            code = process.wait(seconds)
         finally:
             print(output := (folder / "output").read_text()[-20000:])
     if code == CANNOT_RUN:
@@ -67,11 +86,9 @@ def tell(story, folder, release):
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
     """Folder with the files of docker/release for this build."""
-    if subprocess.run([*NAMESPACES, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
-        pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
-    require("podman", "runc")
+    require_podman()
     folder = tmp_path_factory.mktemp("release")
-    tell("make_release", folder, folder / "files")
+    tell("make_release", folder, folder / "files", APT_CONFIG=str(apt_configuration(folder / "apt")))
     yield folder / "files"
     shutil.rmtree(folder)
 
@@ -90,6 +107,17 @@ def test_the_checksums_cover_a_whole_release(release):
 def test_a_new_user_can(story, release, scratch):
     require(*STORIES[story])
     tell(story, scratch, release)
+
+
+@pytest.mark.slow(seconds=1200)
+@pytest.mark.timeout(6000)
+def test_compose_builds_and_starts_a_cluster_from_a_clone(scratch):
+    require_podman()
+    require("slirp4netns", "/dev/net/tun", TOOLS / "docker-compose", BUILD / "swift-base", REPOSITORY / ".git")
+    toolchain = Path(shutil.which("swiftc") or "/opt/swift/usr/bin/swiftc").resolve().parents[2]
+    if toolchain == Path("/"):
+        pytest.skip("the Swift toolchain has no folder of its own, so it cannot be copied into an image")
+    run_in_namespaces([HERE / "clone_story.py", toolchain], scratch, {}, seconds=5400, is_online=True)
 
 
 def test_compose_accepts_the_file_that_builds_the_image():

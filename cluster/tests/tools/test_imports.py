@@ -53,7 +53,7 @@ def test_the_check_finds_a_package_that_a_function_of_another_module_imports():
 
 
 def test_a_build_needs_only_the_files_that_the_image_gets():
-    assert "!cluster/holdfast_cluster/*.py" in (REPOSITORY / "docker" / "Dockerfile.dockerignore").read_text().split()
+    assert "!cluster/holdfast_cluster/*.py" in (REPOSITORY / ".dockerignore").read_text().split()
     assert {path.parent for path in needs("builds.py")[0]} == {PACKAGE}
 
 
