@@ -13,7 +13,7 @@ import textwrap
 SETTINGS_HEAD = """\
 # Settings of a Holdfast node. It reads them when it starts: systemctl restart holdfast
 #
-# Every node needs node-id and peers. It listens only on 127.0.0.1 until the settings *-listen say otherwise.
+# Every node needs node-id and peers. It listens only on 127.0.0.1 until listen-host says otherwise.
 # /usr/share/doc/holdfast/Operations/Installation.md sets up a cluster.
 #
 # A line '#name = value' shows the default. Capitals stand for the value of a setting without a fixed default.

@@ -1,7 +1,8 @@
 """Machines for the commands of Installation.md, made of namespaces. test_package.py runs `machines.py run FOLDER`.
 
 A machine has a network of its own, and its own /etc, /usr, /var and /run: overlays in memory on those of this system.
-So the real dpkg installs the real package. The commands of the page run on a fourth machine, called desk.
+So the real dpkg installs the real package. A node's data is on a small file system of its own.
+The commands of the page run on a fourth machine, called desk.
 
 This file also stands in for four programs, because neither sshd nor systemd runs here:
 
@@ -27,9 +28,11 @@ from pathlib import Path
 NODES = ("node1", "node2", "node3")
 ADDRESSES = {name: f"10.78.0.{number}" for number, name in enumerate((*NODES, "desk"), 1)}
 SYSTEM = ("/etc", "/usr", "/var")
-STAND_INS = ("ssh", "scp", "ssh-keygen", "systemctl", "replace-machine")
+STAND_INS = ("ssh", "scp", "ssh-keygen", "systemctl", "replace-machine", "wipe-disk")
 PATH = "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 60
+# Size of the file system for each node's data.
+DISK = "1280m"
 
 
 def shell(script):
@@ -84,6 +87,7 @@ def boot(name):
         install -D -t /run/bin {" ".join(STAND_INS)}
         rm -rf /etc/hosts /etc/holdfast /var/lib/holdfast /var/lib/dpkg/triggers/File
         install -m 0644 hosts /etc/hosts
+        [ {name} = desk ] || {{ mkdir /var/lib/holdfast && mount -t tmpfs -o size={DISK} disk /var/lib/holdfast; }}
         # The program must not depend on this file: a static program cannot load the sources that it names.
         [ {name} = desk ] || sed -i 's/^hosts:.*/hosts: unknown [UNAVAIL=return] files/' /etc/nsswitch.conf
         echo $$ > starting && mv starting holder
@@ -104,6 +108,16 @@ def boot(name):
         nsenter --target=1 --net ip link set {name} master switch up
         nsenter --target={holder.pid} --net sh -ec \
             'ip link set lo up; ip address add {ADDRESSES[name]}/24 dev eth0; ip link set eth0 up'""")
+
+
+def wipe_disk(name):
+    """Kills a machine's node, and gives it an empty disk of the same size."""
+    os.kill(int((home(name) / "node").read_text()), signal.SIGKILL)
+    wait_for((home(name) / "ended").read_text, "the node to exit")
+    (home(name) / "node").unlink()
+    options = f"size={DISK},mode=0700,uid=$(id -u holdfast)"
+    script = f"umount --lazy /var/lib/holdfast; mount -t tmpfs -o {options} disk /var/lib/holdfast"
+    subprocess.run([*enter(name), "sh", "-ec", script], check=True)
 
 
 def replace_machine(name):
@@ -181,6 +195,8 @@ def start_unit(name):
 
 
 def stop_unit(_):
+    if not Path("node").exists():
+        return
     os.kill(int(Path("node").read_text()), signal.SIGTERM)
     wait_for(Path("ended").read_text, "the node to exit")
     Path("node").unlink()
@@ -190,8 +206,8 @@ def stop_unit(_):
 
 def systemctl(*words):
     """One unit can run at a time. Its files are in the machine's folder, where `ssh` starts every command."""
-    steps = {"enable --now": [start_unit], "restart": [stop_unit, start_unit], "stop": [stop_unit]}
-    for step in steps[" ".join(words[:-1])]:
+    steps = {"start": [start_unit], "restart": [stop_unit, start_unit], "stop": [stop_unit]}
+    for step in steps[" ".join(words[:-1]).replace("enable --now", "start")]:
         step(words[-1])
 
 
@@ -219,4 +235,5 @@ os.umask(0o022)
     "ssh-keygen": ssh_keygen,
     "systemctl": systemctl,
     "replace-machine": replace_machine,
+    "wipe-disk": wipe_disk,
 }[sys.argv[1]](*sys.argv[2:])

@@ -7,13 +7,15 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import textwrap
 from pathlib import Path
 
 import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 
-PAGE = REPOSITORY / "Sources" / "Handbook" / "Operations" / "Installation.md"
+HANDBOOK = REPOSITORY / "Sources" / "Handbook"
+PAGE = "Operations/Installation.md"
 # One worker runs all tests of the packages, so that they are made once.
 pytestmark = [
     pytest.mark.optimised,
@@ -112,6 +114,11 @@ def test_the_archive_has_the_same_program_and_a_unit_for_usr_local(packages):
     assert {SETTINGS, "share/man/man1/holdfast.1.gz", "share/bash-completion/completions/holdfast"} <= set(files)
 
 
+def test_the_program_names_the_packages_that_it_was_linked_with(packages):
+    linked = re.findall(r"^package (.*)$", output(packages.files / "usr/bin/holdfast", "version"), re.MULTILINE)
+    assert linked == output(REPOSITORY / "docker/libraries", "list").splitlines()
+
+
 def make_older_package(packages, folder):
     """Writes a package with a lower version and another configuration file."""
     files = shutil.copytree(packages.files, folder / "older")
@@ -134,26 +141,76 @@ def provide_clients(folder):
         (folder / name).chmod(0o755)
 
 
+def sections(page):
+    """{heading: blocks of commands} of a page of the handbook."""
+    parts = (HANDBOOK / page).read_text().split("\n## ")
+    pattern = re.compile(r"^ *```sh\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+    return {part.splitlines()[0]: list(map(textwrap.dedent, pattern.findall(part))) for part in parts}
+
+
+def test_three_secured_nodes_take_few_lines_and_settings():
+    steps = [blocks for heading, blocks in sections(PAGE).items() if re.match(r"[1-4]\. ", heading)]
+    lines = "".join(block for blocks in steps for block in blocks).splitlines()
+    assert len(lines) <= 34 and sum(" = " in line for line in lines) <= 13
+
+
+def rotation():
+    """Rotation.md, in a new shell. Afterwards, the old files no longer work, and each node can start with the new."""
+    blocks = [block for section in sections("Operations/Rotation.md").values() for block in section]
+    return f"""
+        mkdir old && cp ca.crt cluster.key admin.password shop.password old
+        env PATH="${{PATH#*:}}" bash -exo pipefail -c {shlex.quote("".join(blocks))}
+        while holdfast backup --to refused --key-file old/cluster.key; do sleep 0.2; done
+        holdfast topic list --tls-ca old/ca.crt --timeout 2 && exit 1
+        for user in admin shop; do
+            holdfast topic list --login $user --password-file $user.password
+            holdfast topic list --login $user --password-file old/$user.password && exit 1
+        done
+        restart_all"""
+
+
+def backup_and_restore():
+    """Backup.md. The records fill more than half of a disk, so a restore has no room for a second copy."""
+    page = {heading: "".join(blocks) for heading, blocks in sections("Operations/Backup.md").items()}
+    return f"""
+        holdfast topic create bulk
+        head -c 500M /dev/urandom | base64 -w 65536 > bulk
+        holdfast produce bulk --timeout 120 < bulk
+        [ "$(ssh root@node1 df --output=pcent /var/lib/holdfast | tr -dc 0-9)" -gt 50 ]
+        {page["Nightly backup"]}
+        {page["Verify a backup"]}
+        for n in 1 2 3; do wipe-disk node$n; done
+        {page["Restore after losing all disks"]}
+        holdfast consume bulk | cmp - bulk
+        holdfast topic list --login shop --password-file shop.password
+        ssh root@node1 df -h /var/lib/holdfast"""
+
+
 def checks():
     """Commands that are not on the page, by the heading before which they run. They cause events or check results."""
+    rocketmq = "".join(sections("Guides/RocketMQClients.md")["Connect to a secured cluster"])
     return {
         "5. Connect clients": """
             [ "$(ssh root@node1 ss -Hltn | grep -o ':[0-9]\\+' | sort -t: -k2n | xargs)" = \
-                ':5671 :7001 :8081 :9093 :9876 :10911' ]""",
+                ':5671 :7001 :8081 :9093' ]""",
         "7. Set up Prometheus": """
             holdfast verify backups
             [ "$(holdfast consume jobs | xargs)" = 'amqp amqp' ]
             holdfast topic list --bootstrap node1:9092 --timeout 0.2 && exit 1
             holdfast topic delete orders --login shop --password-file shop.password && exit 1
             [ "$(curl -s --cacert ca.crt -o /dev/null -w '%{http_code}' https://node1:8081/metrics)" = 401 ]""",
+        "9. Upgrade": rocketmq * 2,
         "10. Replace a lost machine": "replace-machine node3",
         "What the package contains": """
             [ "$(holdfast status --json | grep -o '"level": *1' | wc -l)" = 3 ]
-            [ "$(holdfast consume orders | xargs)" = 'kafka rocketmq kafka rocketmq later later' ]
             [ "$(ssh root@node3 'ps -o user= -p "$(cat node)"')" = holdfast ]
             until curl -fsS http://127.0.0.1:9091/api/v1/query?query=holdfast_ready | grep -q node1; do sleep 0.2; done
             # The test runs as root. Other users cannot write to the folder that Debian's Prometheus has by default.
-            [ -d prometheus.data/wal ]
+            [ -d prometheus.data/wal ]"""
+        + rotation()
+        + backup_and_restore()
+        + """
+            [ "$(holdfast consume orders | xargs)" = 'kafka kafka rocketmq rocketmq later later' ]
             scp shop.password root@node3:/etc/holdfast/
             ssh root@node3 'cd /etc/holdfast && chown holdfast-spool shop.password && chmod a+r ca.crt'
             ssh root@node3 sed -i s/^#FLAGS/FLAGS/ /etc/holdfast/spool.env
@@ -190,13 +247,12 @@ def test_every_command_of_three_machines_in_ten_minutes_works(packages, promethe
     make_older_package(packages, scratch)
     added = checks()
     script = [f"PATH={shlex.quote(str(prometheus))}:$PATH"]
-    for step in PAGE.read_text().split("\n## "):
-        commands = re.findall(r"^ *```\w*\n(.*?)^ *```$", step, re.MULTILINE | re.DOTALL)
-        script += [added.pop(step.splitlines()[0], ""), *commands, *commands]
+    for heading, commands in sections(PAGE).items():
+        script += [added.pop(heading, ""), *commands, *commands]
     assert not added, "the page has lost these headings"
     (scratch / "script").write_text("\n".join(script) + "\n")
     # The output goes to a file, so that it is there after a timeout, too.
     with open(scratch / "output", "w") as log:
-        command = ["timeout", "--signal=KILL", "600", *namespaces, sys.executable, MACHINES, "run", scratch]
+        command = ["timeout", "--signal=KILL", "1000", *namespaces, sys.executable, MACHINES, "run", scratch]
         code = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log).returncode
     assert code == 0, (scratch / "output").read_text()[-12000:]
