@@ -19,10 +19,11 @@ const char *holdfast_version_text(void) {
     static char text[4096];
     char pcre2[64] = "";
     pcre2_config(PCRE2_CONFIG_VERSION, pcre2);
+    // curl_version would call libraries that the static program lacks.
     snprintf(
         text, sizeof text,
         "commit %s\nOpenSSL %s\nlibcurl %s\nnghttp2 %s\nPCRE2 %s\nzlib %s\nLZ4 %s\nZstandard %s\nglibc %s\n%s",
-        holdfast_commit_text, OpenSSL_version(OPENSSL_VERSION_STRING), curl_version_info(CURLVERSION_NOW)->version,
+        holdfast_commit_text, OpenSSL_version(OPENSSL_VERSION_STRING), LIBCURL_VERSION,
         nghttp2_version(0)->version_str, pcre2, zlibVersion(), LZ4_versionString(), ZSTD_versionString(),
         gnu_get_libc_version(), holdfast_linked_packages ? holdfast_linked_packages : "");
     return text;
