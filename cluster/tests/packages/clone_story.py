@@ -28,8 +28,9 @@ def import_base_image():
     (name,) = re.findall(r"^FROM (swift:\S+)", Path("clone/docker/Dockerfile").read_text(), re.MULTILINE)
     shell(f"cp -a {REPOSITORY}/.build/swift-base base; rm -r base/var/lib/apt/lists/* base/var/cache/apt/*")
     Path("base/etc/apt/sources.list").write_text(SOURCES)
+    # Podman refuses an archive that has a directory twice.
     shell(
-        f"tar -c -C base . -C {sys.argv[1]} ./usr | "
+        f"(cd {sys.argv[1]} && find ./usr ! -type d) | tar -c -C base . -C {sys.argv[1]} --files-from=- | "
         f"podman import --change ENV=PATH=/usr/sbin:/usr/bin - docker.io/library/{name}"
     )
 

@@ -32,7 +32,7 @@ STAND_INS = ("ssh", "scp", "ssh-keygen", "systemctl", "replace-machine", "wipe-d
 PATH = "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 60
 # Size of the file system for each node's data.
-DISK = "1280m"
+DISK = "1536m"
 
 
 def shell(script):
