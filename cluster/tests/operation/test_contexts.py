@@ -98,6 +98,8 @@ def test_commands_use_a_named_context(cluster, scratch):
     home = {"XDG_CONFIG_HOME": str(scratch)}
     code, _, err = run("context", "add", "mine", "--bootstrap", cluster.bootstrap, "--admin", cluster.admin, **home)
     assert code == 0, err
+    assert run("context", "add", "mine", "--bootstrap", cluster.bootstrap, "--admin", cluster.admin, **home)[0] == 0
+    assert "already exists" in run("context", "add", "mine", "--bootstrap", "other:1", **home)[2]
     assert run("topic", "create", "found", "--context", "mine", **home)[0] == 0
     assert run("context", "use", "mine", **home)[0] == 0
     assert "found" in run("topic", "list", **home)[1].split()

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import yaml
 
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.processes import session
@@ -128,6 +129,45 @@ def test_compose_accepts_the_file_that_builds_the_image():
 def test_actionlint_accepts_the_workflows():
     require(TOOLS / "actionlint")
     subprocess.run([TOOLS / "actionlint", *REPOSITORY.glob(".github/workflows/*")], check=True)
+
+
+def run_step(job, name, folder, **variables):
+    """Runs a step of the release workflow as GitHub does, for the repository Some/Where."""
+    workflow = yaml.safe_load((REPOSITORY / ".github/workflows/release.yaml").read_text())
+    assert workflow["permissions"] == {"contents": "read"} and "permissions" not in workflow["jobs"]["build"]
+    (script,) = (step["run"] for step in workflow["jobs"][job]["steps"] if step.get("name") == name)
+    variables = {**os.environ, "GITHUB_REPOSITORY": "Some/Where", **variables}
+    return subprocess.run(["bash", "-ec", script], cwd=folder, env=variables).returncode
+
+
+def test_a_tag_must_name_the_version():
+    version = yaml.safe_load((REPOSITORY / "docker/helm/Chart.yaml").read_text())["appVersion"]
+    for tag, code in ((f"v{version}", 0), (f"v{version}1", 1)):
+        assert run_step("build", "Check that the tag names the version", REPOSITORY, GITHUB_REF_NAME=tag) == code
+
+
+def test_a_tag_publishes_the_files_and_the_image_of_both_architectures(release, scratch):
+    """Both artifacts are this machine's release. The programs docker and gh only record their arguments."""
+    own = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
+    for architecture in ("amd64", "arm64"):
+        folder = scratch / f"holdfast-{architecture}"
+        folder.mkdir()
+        for file in release.iterdir():
+            shutil.copy(file, folder / file.name.replace(own, architecture))
+        (folder / "SHA256SUMS").write_text((release / "SHA256SUMS").read_text().replace(own, architecture))
+    for program in ("docker", "gh"):
+        (scratch / program).write_text(f'#!/bin/sh\necho {program} "$@" >> {scratch}/calls\n')
+        (scratch / program).chmod(0o755)
+    variables = {"PATH": f"{scratch}:{os.environ['PATH']}", "GITHUB_REF_NAME": "v1.2.3", "GITHUB_ENV": "variables"}
+    image = "ghcr.io/some/where:1.2.3"
+    assert run_step("publish", "Push the image", scratch, **variables) == 0
+    assert (scratch / "variables").read_text() == f"IMAGE={image}\n"
+    assert run_step("publish", "Publish the release", scratch, **variables, IMAGE=image) == 0
+    assert f"docker manifest create {image} {image}-amd64 {image}-arm64\n" in (scratch / "calls").read_text()
+    checked = subprocess.check_output(["sha256sum", "--check", "../SHA256SUMS"], cwd=scratch / "release")
+    assert len(checked.splitlines()) == 10
+    node = yaml.safe_load((scratch / "release/compose.yaml").read_text())["services"]["node1"]
+    assert node["image"] == image and "pull_policy" not in node
 
 
 def test_arm64_uses_the_crc_instructions_only_if_the_processor_has_them(scratch):
