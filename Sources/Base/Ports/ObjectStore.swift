@@ -86,3 +86,10 @@ package protocol ObjectStore: AnyObject {
     /// Deletes an object. A missing object is no error.
     func delete(_ name: String, done: @escaping Completion<Void>)
 }
+
+/// An `ObjectStore` that may keep a deleted object as a noncurrent version.
+package protocol VersioningObjectStore: ObjectStore {
+    /// Finds out whether such versions stay for ever, because no lifecycle rule expires them. The result is false if
+    /// the store does not say, or if the credentials may not ask.
+    func keepsDeletedObjects(done: @escaping Completion<Bool>)
+}

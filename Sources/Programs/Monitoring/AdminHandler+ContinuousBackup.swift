@@ -74,6 +74,13 @@ extension AdminHandler {
             let rules = "Remove the lifecycle rules that delete current objects. "
             alarms.append(Alarm(code: .backupBroken, text: "The bucket is missing \(object).", advice: rules + advice))
         }
+        if backup.keepsDeletedObjects {
+            alarms.append(
+                Alarm(
+                    code: .bucketKeepsVersions,
+                    text: "The bucket is versioned and keeps all deleted objects, so it grows without limit.",
+                    advice: "Add a lifecycle rule that expires noncurrent versions."))
+        }
         return alarms
     }
 }

@@ -50,6 +50,7 @@ struct ObjectDirectory {
             if !hasRemovedLeftovers { try removeLeftovers() }
             try write(name, pieces)
         case .delete(let name): try remove(name)
+        case .versioning, .lifecycle: return .keepsVersions(false)
         }
         return .done
     }

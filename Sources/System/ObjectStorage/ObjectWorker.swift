@@ -8,6 +8,8 @@ enum ObjectRequest: Sendable, CustomStringConvertible {
     case get(String, offset: UInt64, count: Int)
     case list(prefix: String, after: ListPosition?)
     case delete(String)
+    /// The two steps of `VersioningObjectStore.keepsDeletedObjects`. Each reads a configuration of the bucket.
+    case versioning, lifecycle
 
     /// Maximum size of the answer to a get.
     static let maximumBytes = 1 << 30
@@ -15,13 +17,15 @@ enum ObjectRequest: Sendable, CustomStringConvertible {
     var name: String {
         switch self {
         case .put(let name, _), .get(let name, _, _), .list(let name, _), .delete(let name): name
+        case .versioning: "?versioning"
+        case .lifecycle: "?lifecycle"
         }
     }
 
     var description: String {
         switch self {
         case .put: "writing"
-        case .get: "reading"
+        case .get, .versioning, .lifecycle: "reading"
         case .list: "listing"
         case .delete: "deleting"
         }
@@ -46,6 +50,7 @@ enum ObjectAnswer: Sendable {
     case done
     case bytes(ByteSlice)
     case page(ObjectPage)
+    case keepsVersions(Bool)
 }
 
 struct ObjectJob: Sendable {

@@ -3,7 +3,7 @@ import HoldfastPorts
 import HoldfastSystemIO
 
 /// Real `ObjectStore`: a bucket or a directory. It has one thread, which ends when the store is released.
-package final class SystemObjectStore: ObjectStore {
+package final class SystemObjectStore: VersioningObjectStore {
     private struct Outcome: Sendable {
         let token: UInt64
         let result: Result<ObjectAnswer, ObjectStoreError>
@@ -70,6 +70,10 @@ package final class SystemObjectStore: ObjectStore {
 
     package func delete(_ name: String, done: @escaping Completion<Void>) {
         submit(.delete(name)) { done($0.map { _ in }) }
+    }
+
+    package func keepsDeletedObjects(done: @escaping Completion<Bool>) {
+        submit(.versioning) { result in done(result.map { if case .keepsVersions(true) = $0 { true } else { false } }) }
     }
 
     private func submit(_ request: ObjectRequest, done: @escaping Completion<ObjectAnswer>) {

@@ -1,10 +1,14 @@
 """The status, the metrics, the web UI and the alarms tell how the continuous backup fares."""
 
+import json
+
 import pytest
 
 from holdfast_cluster.browser import chromium
 from holdfast_cluster.keys import admin_token
+from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.buckets import error
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.web_ui_tab import Tab
@@ -59,3 +63,43 @@ def test_a_node_that_has_lost_its_setting_is_an_alarm_unless_the_backup_is_off(n
         cluster.nodes[0].start()
         cluster.wait_ready()
         assert ("bucket-fails" in codes(Api(cluster.leader())("/overview"))) == is_raised
+
+
+@pytest.mark.slow
+def test_a_versioned_bucket_is_a_notice_until_it_has_the_rule_of_the_handbook(new_cluster, any_bucket):
+    bucket = any_bucket
+    page = (REPOSITORY / "Sources/Handbook/Operations/ObjectStorage.md").read_text()
+    [rule] = json.loads(page.split("--lifecycle-configuration '")[1].split("'")[0])["Rules"]
+    cluster = new_cluster(
+        nodes=1, serve_options=(*bucket.serve_options, "--base-backup-interval-ms=200", "--backup-keep-ms=600000")
+    )
+    api = Api(cluster.leader())
+
+    def expect(is_raised):
+        def checks():
+            return sum("?versioning" in request.path for request in list(bucket.proxy.requests))
+
+        # The first of these checks has begun after the change, and has ended before the second.
+        earlier = checks()
+        wait_until(lambda: checks() >= earlier + 2, 60, "the check of the bucket")
+        overview = api("/overview")
+        assert ("bucket-keeps-versions" in [notice["code"] for notice in overview["notices"]]) == is_raised
+        assert "bucket-fails" not in codes(overview)
+
+    def set_rule(prefix):
+        rules = {"Rules": [{**rule, "Filter": {"Prefix": prefix}}]}
+        bucket.client.put_bucket_lifecycle_configuration(Bucket=bucket.name, LifecycleConfiguration=rules)
+
+    expect(False)
+    bucket.client.put_bucket_versioning(Bucket=bucket.name, VersioningConfiguration={"Status": "Enabled"})
+    expect(True)
+    for query in ("?versioning", "?lifecycle"):
+        bucket.proxy.fault = lambda request, body, query=query: (
+            error(403, "AccessDenied") if query in request.path else bucket.proxy.forward(request, body)
+        )
+        expect(False)
+    bucket.proxy.heal()
+    set_rule("others/")
+    expect(True)
+    set_rule(bucket.prefix)
+    expect(False)

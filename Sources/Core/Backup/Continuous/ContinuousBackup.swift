@@ -12,6 +12,8 @@ package final class ContinuousBackup {
     package internal(set) var sweepFailure: ObjectStoreError?
     /// The first object that this leader's last sweep has missed; nil if it has missed none.
     package internal(set) var missing: String?
+    /// Whether this leader has found that the bucket keeps the objects that sweeps delete.
+    package private(set) var keepsDeletedObjects = false
     package let tiering: Tiering
     package let finalUpload = FinalUpload()
 
@@ -21,6 +23,8 @@ package final class ContinuousBackup {
     var sweepTick = 0
     /// Time of the last `RestoreCheck` that this node has passed as the leader.
     var verifiedAt: Instant?
+    /// Tick of the next check of the bucket's versioning; nil while one runs.
+    private var versioningTick: Int? = 0
     private var counter: UInt64 = 0
     private var isLeading = false
     /// Tick of the next test of access; nil while one runs.
@@ -35,6 +39,7 @@ package final class ContinuousBackup {
     private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
     private var isReadingTime = false
 
+    private let versioning: (any VersioningObjectStore)?
     private let context: NodeContext
     private let storage: Storage
     private let machine: BrokerMachine
@@ -48,6 +53,7 @@ package final class ContinuousBackup {
         self.cluster = cluster
         requests = BackupRequests(store, context)
         tiering = Tiering(store, context)
+        versioning = store as? any VersioningObjectStore
         self.context = context
         self.storage = storage
         self.machine = machine
@@ -103,6 +109,8 @@ package final class ContinuousBackup {
         searchFailure = nil
         sweepFailure = nil
         missing = nil
+        keepsDeletedObjects = false
+        versioningTick = 0
         tiering.reset()
     }
 
@@ -110,6 +118,7 @@ package final class ContinuousBackup {
         requests.sendDue()
         guard let timeline = machine.broker.backups.timeline else { return }
         readTime(of: timeline.savedThrough + 1)
+        if isLeading, !timeline.baseBackups.isEmpty, versioningTick ?? .max <= context.ticks { checkVersioning() }
         if !isLeading, let tick = probeTick, tick <= context.ticks { probe(timeline.id) }
         if !isLeading, let newest = timeline.baseBackups.last, let search,
             search.timeline != timeline.id || search.tick <= context.ticks
@@ -119,6 +128,16 @@ package final class ContinuousBackup {
         if !isLeading, let marker, marker.timeline != timeline.id || marker.tick <= context.ticks {
             storeMarker(of: timeline.id)
         }
+    }
+
+    /// A failed check raises no alarm, and keeps the last result.
+    private func checkVersioning() {
+        versioningTick = nil
+        versioning?.keepsDeletedObjects(
+            done: requests.unlessCancelled { [unowned self] result in
+                keepsDeletedObjects = result.value ?? keepsDeletedObjects
+                versioningTick = context.tick(in: context.settings.backup.baseBackupInterval)
+            })
     }
 
     private func readTime(of index: UInt64) {

@@ -9,6 +9,7 @@ extension AlarmCode {
         .retriesUnread,
         .compactedEarly,
         .producersForgotten,
+        .bucketKeepsVersions,
     ]
 
     /// Whether the alarm is a notice: a condition that may be harmless, depending on the application. A notice does
@@ -45,7 +46,7 @@ extension AlarmCode {
             .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
             .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
             .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
-            .transactionTimedOut:
+            .transactionTimedOut, .bucketKeepsVersions:
             .none
         }
     }

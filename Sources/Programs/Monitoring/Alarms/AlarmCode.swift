@@ -41,6 +41,7 @@ package enum AlarmCode: String, CaseIterable {
     case backupBehind = "backup-behind"
     case backupBroken = "backup-broken"
     case bucketFails = "bucket-fails"
+    case bucketKeepsVersions = "bucket-keeps-versions"
     case restoreUnfinished = "restore-unfinished"
     case expiryHeld = "expiry-held"
 

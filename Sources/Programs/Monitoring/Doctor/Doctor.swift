@@ -107,7 +107,7 @@ package final class Doctor: AdminHandler {
     }
 
     private var clusterFindings: [Finding] {
-        var found = (backupAlarms + continuousBackupAlarms).map { Finding(.noBackup, $0) }
+        var found = (backupAlarms + continuousBackupAlarms).filter { !$0.code.isNotice }.map { Finding(.noBackup, $0) }
         if found.isEmpty, backupAge == nil, replica.continuousBackup == nil {
             let fix = "Set object-store for a continuous backup, or run 'holdfast backup' regularly."
             found.append(Finding(code: .noBackup, text: "The cluster has no backup.", fix: fix))

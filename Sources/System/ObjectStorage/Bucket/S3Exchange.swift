@@ -13,6 +13,8 @@ struct S3Exchange {
     /// Maximum size of a list's page. A key has up to 1,024 bytes.
     private static let maximumPageBytes = 8 << 20
     private static let maximumEmptyPages = 1000
+    /// Error codes of Ceph and MinIO for a full bucket.
+    private static let fullCodes = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"]
     private static let encryptionHeader = "x-amz-server-side-encryption"
 
     let settings: BucketSettings
@@ -43,6 +45,7 @@ struct S3Exchange {
             call.maximumBytes = min(count, ObjectRequest.maximumBytes)
         case .list: call.maximumBytes = Self.maximumPageBytes
         case .delete: call.method = .delete
+        case .versioning, .lifecycle: call.maximumBytes = Self.maximumPageBytes
         }
         return call
     }
@@ -54,6 +57,9 @@ struct S3Exchange {
 
     private var target: String {
         let bucket = settings.usesPathStyle ? "/" + settings.bucket : ""
+        let root = bucket.isEmpty ? "/" : bucket
+        if case .versioning = request { return root + "?versioning=" }
+        if case .lifecycle = request { return root + "?lifecycle=" }
         guard case .list(let prefix, let after) = request else {
             return "\(bucket)/\(ByteString(settings.prefix + request.name).percentEncoded(keeping: "-._~/"))"
         }
@@ -64,13 +70,17 @@ struct S3Exchange {
         ]
         let pairs = query.compactMap { name, value in value.flatMap { $0.isEmpty ? nil : "\(name)=\($0.queryEncoded)" }
         }
-        return (bucket.isEmpty ? "/" : bucket) + "?" + pairs.joined(separator: "&")
+        return root + "?" + pairs.joined(separator: "&")
     }
 
     func step(after answer: HTTPAnswer) throws(ObjectStoreError) -> Step {
         switch request {
         case .get where answer.status == 416: return .finished(.bytes(.empty))
         case .delete where answer.status == 404 && answer.errorCode == "NoSuchKey": return .finished(.done)
+        case .versioning:
+            let isOn = answer.isSuccess && XMLText(answer.body).text(of: "Status") == "Enabled"
+            return isOn ? .next(S3Exchange(.lifecycle, settings: settings)) : .finished(.keepsVersions(false))
+        case .lifecycle: return .finished(.keepsVersions(lacksExpiry(answer)))
         case _ where !answer.isSuccess: throw refusal(answer)
         case .put:
             // Any web server may answer 200. The log would then say that the object is stored.
@@ -85,6 +95,19 @@ struct S3Exchange {
             return .finished(.bytes(answer.body))
         case .list(let prefix, let after): return try page(XMLText(answer.body), prefix: prefix, after: after)
         case .delete: return .finished(.done)
+        }
+    }
+
+    /// Whether it is certain that no lifecycle rule deletes noncurrent versions below the prefix. A rule without a
+    /// status has the format of another store, and may do so.
+    private func lacksExpiry(_ answer: HTTPAnswer) -> Bool {
+        let rules = XMLText(answer.body).elements("Rule", limit: .max)
+        guard answer.isSuccess, !rules.isEmpty else { return answer.errorCode == "NoSuchLifecycleConfiguration" }
+        return rules.allSatisfy { rule in
+            guard let status = rule.text(of: "Status") else { return false }
+            let (own, prefix) = (ByteString(settings.prefix), ByteString(rule.text(of: "Prefix") ?? ""))
+            return status != "Enabled" || !rule.hasEnd(of: "NoncurrentVersionExpiration")
+                || !own.hasPrefix(prefix) && !prefix.hasPrefix(own)
         }
     }
 
@@ -159,6 +182,15 @@ struct S3Exchange {
         case "BadDigest", "InvalidDigest", "IncompleteBody", "RequestTimeout":
             kind = .unreachable
             advice = "the object was damaged in transit, and was not stored; check the network"
+        case "InvalidObjectState", "BlobArchived", "BlobBeingRehydrated":
+            advice =
+                "the object is archived; restore it to a readable storage class, and remove the lifecycle or tiering "
+                + "rule that archives objects"
+        case let code where answer.status == 507 || Self.fullCodes.contains(code):
+            if answer.isTemporary { kind = .unreachable }
+            advice = "the store is full; add space, raise the bucket's quota, or delete noncurrent object versions"
+        case let code where code.hasPrefix("KMS.") && code != "KMS.ThrottlingException" && !answer.isTemporary:
+            advice = "the bucket's KMS key cannot be used; enable it, and allow kms:Decrypt and kms:GenerateDataKey"
         case _ where answer.isTemporary:
             kind = .unreachable
             advice = "\(settings.origin) is busy or has failed; check the store if this persists"
