@@ -129,7 +129,7 @@ package struct BackupWriter {
         damaged = []
         if backups.timelines.isEmpty { return }
         warnings.append(
-            "this backup starts timeline \(timeline.text). The backups of other clusters stay until "
+            "this backup starts timeline \(timeline.text). The other timelines stay until "
                 + "'holdfast backup prune' removes them, and a restore needs --timeline")
     }
 

@@ -17,7 +17,7 @@ from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.amqp_client import Client, bodies
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.backups import SMALL, await_upload, read, restore, restored, state, transactional, write
-from holdfast_cluster.testing.buckets import Bucket, Proxy
+from holdfast_cluster.testing.buckets import Bucket, Proxy, error
 from holdfast_cluster.testing.clusters import kafka_ports, metric
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.waiting import wait_until
@@ -336,6 +336,42 @@ def test_damaged_and_missing_objects_are_named(new_cluster, bucket, scratch):
     assert all(re.search(rf"missing: the object with entr(y|ies) {first} ", text) for text in refusals())
     assert f"missing: entries {first} to" in holdfast(cluster, "backup", "list", bucket.url, *bucket.flags)
     assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--until-entry", first - 1)) == [b"first"]
+
+
+@pytest.mark.parametrize(
+    "status, code, reason",
+    [
+        (403, "InvalidObjectState", "the object is archived"),
+        (409, "BlobArchived", "the object is archived"),
+        (403, "QuotaExceeded", "the store is full"),
+        (400, "KMS.DisabledException", "KMS key cannot be used"),
+        (403, "AccessDenied", "access is denied"),
+    ],
+)
+def test_a_refused_download_names_its_reason(new_cluster, bucket, scratch, status, code, reason):
+    cluster = start(new_cluster, bucket, QUICK)
+    cluster.kill_all()
+    bucket.proxy.fault = lambda request, body: (
+        error(status, code) if "/bases/" in request.path else bucket.proxy.forward(request, body)
+    )
+    assert reason in restore(cluster, bucket.url, scratch / "data", *bucket.flags, code=1)
+
+
+def test_the_second_timeline_of_one_cluster_is_no_other_cluster(new_cluster, bucket, scratch):
+    cluster = start(new_cluster, bucket, QUICK, "--base-backup-interval-ms=200", "--backup-keep-ms=600000")
+    old = state(cluster)["timeline"]
+
+    def is_replaced():
+        for name in bucket.names(old):
+            if "/bases/" in name and not name.endswith("/manifest"):
+                bucket.delete(name)
+        return state(cluster)["timeline"] != old
+
+    wait_until(is_replaced, 120, "a new timeline")
+    await_upload(cluster)
+    refusal = restore(cluster, bucket.url, scratch / "data", *bucket.flags, code=1)
+    assert "it has 2 timelines" in refusal and "clusters" not in refusal
+    assert f"{state(cluster)['timeline']}, {old}" in refusal
 
 
 @pytest.mark.parametrize("nodes", [1, 3])

@@ -46,7 +46,7 @@ package struct BackupListing: Sendable {
     /// Time of the last put by the store's clock, in milliseconds since 1970; 0 without objects.
     package private(set) var modifiedMs: Int64 = 0
     /// Name of an object that cannot be read, because of its storage class; nil if there is none.
-    private(set) var archived: String?
+    package private(set) var archived: String?
     private var slots: [BaseBackup: Int] = [:]
 
     package init(_ timeline: TimelineID, _ objects: [StoredObject] = []) {

@@ -81,11 +81,12 @@ package struct BackupStore {
     package func reader(branch: WriterID? = nil, copies: (any Disk)? = nil) throws -> BackupReader {
         try requireTimeline()
         guard timelines.count == 1 else {
-            let names = timelines.prefix(20).map(\.timeline.text).joined(separator: ", ")
+            let names = timelines.sorted { $0.modifiedMs > $1.modifiedMs }.prefix(20).map(\.timeline.text)
             throw BackupError(
-                "several clusters have written here, with the timelines \(names). Choose one with --timeline; "
-                    + "'holdfast backup list' shows their times, and 'holdfast status' a running cluster's timeline"
-            )
+                "it has \(timelines.count) timelines. A cluster starts a new one after a restore, or if its backup is "
+                    + "damaged or cloned. Choose one with --timeline (last written first): "
+                    + "\(names.joined(separator: ", ")). 'holdfast backup list' shows what each one can restore, and "
+                    + "'holdfast status' a running cluster's timeline")
         }
         let branches = BackupCatalog(timelines[0]).branches
         if branch.map({ !branches.map(\.writer).contains($0) }) ?? (branches.count > 1) {

@@ -18,7 +18,7 @@ extension BlockingObjectStore: BlockingStore {
 struct BackupSource {
     static let locationHelp = "s3://BUCKET/PREFIX, or a directory with backups"
     static let fromFlag = Flag("from", "BACKUP", locationHelp, need: .required)
-    static let timelineFlag = Flag("timeline", "ID", "timeline to use, if several clusters have written to the backup")
+    static let timelineFlag = Flag("timeline", "ID", "timeline to use, if the backup has more than one")
     static let flags =
         [
             Flag("until", "TIME", "include only changes up to this time [all]"),

@@ -15,8 +15,8 @@ extension Command {
             .json,
         ] + Flag.bucket,
         details: """
-            Each cluster that has written to the backup has its own timeline. 'holdfast status' shows the timeline of a
-            running cluster.
+            Each cluster that has written to the backup has its own timeline, and starts another one if it finds its
+            backup damaged. 'holdfast status' shows the timeline of a running cluster.
 
             To undo a deletion or a purge, pass its UNTIL-ENTRY to 'holdfast restore-topic' as --until-entry. Only
             continuous backups record deletions and purges. The list also includes retention decreases, and policies
@@ -42,6 +42,9 @@ extension Command {
             }
             if listing.hasOnlyRemoteSegments {
                 text += "pruned, except for remote segments that another timeline needed\n"
+            }
+            if let name = listing.archived {
+                Console.error("warning: objects such as \(name) are archived, so a restore may be unable to read them")
             }
             for branch in source.branches(of: listing) where !listing.hasOnlyClaims && !listing.hasOnlyRemoteSegments {
                 if let branch { text += "branch \(branch.text):\n" }

@@ -23,7 +23,8 @@ extension AdminErrorResponse {
             let document = Report<ErrorFields>(json: try JSONValue(parsing: text))
             self.init(code: document.code, message: document.error ?? text)
         } catch {
-            self.init(code: "", message: "HTTP status \(response.status): \(text.prefix(200))")
+            let line = text.prefix(200).split(whereSeparator: \.isNewline).joined(separator: " ")
+            self.init(code: "", message: "HTTP status \(response.status): \(line)")
         }
     }
 }
