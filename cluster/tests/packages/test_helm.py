@@ -47,6 +47,15 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] in run("version")[1]
 
 
+@pytest.mark.parametrize("action", ["restore", "recover"])
+@pytest.mark.parametrize("size", ["8MiB", 8 << 20])
+def test_a_repair_follows_the_segment_size_of_the_nodes(tmp_path, action, size):
+    values = {"backup": {"claim": "b"}, "repair": {"action": action}, "settings": {"segment-bytes": size}}
+    (tmp_path / "values").write_text(yaml.safe_dump({"image": "i", **values}))
+    done = helm("template", CHART, "--values", tmp_path / "values", "-s", "templates/repair.yaml")
+    assert f"- --segment-bytes={size}\n" in done.stdout, done.stderr
+
+
 @pytest.mark.slow
 def test_a_release_gets_the_settings_and_the_tokens_of_a_shard(tmp_path):
     shards = "0=https://a:8081,https://b:8081;2=https://c:8081"

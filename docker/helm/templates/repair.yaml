@@ -43,6 +43,9 @@ spec:
             - --accept-loss
             {{- end }}
             - --data=/data
+            {{- with dig "segment-bytes" "" ($.Values.settings | default dict) }}
+            - --segment-bytes={{ kindIs "string" . | ternary . (toJson .) }}
+            {{- end }}
             - --key-file=/secrets/key/cluster.key
             {{- range $.Values.repair.args }}
             - {{ quote . }}
