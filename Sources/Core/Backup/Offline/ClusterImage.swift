@@ -48,6 +48,18 @@ package struct ClusterImage {
     /// Reads the entries from `first` to `last` again.
     package func forEachEntry(_ body: (LogEntry) throws -> Void) throws { try entries.forEachEntry(from: first, body) }
 
+    /// Upper bound for the disk space that `install` takes, in bytes.
+    package func fileBytes(_ settings: LogStoreSettings) -> UInt64 {
+        state.encodeSnapshot().reduce(entries.extent.size(from: first).fileBytes(settings)) { $0 + UInt64($1.count) }
+    }
+
+    /// Frees the space of an `install` that was interrupted before its log was complete.
+    package static func removeDraft(on disk: any Disk) throws {
+        if try pendingIdentity(on: disk) == nil {
+            try disk.removeDurably([NodeIdentity.draftFileName, draftDirectory])
+        }
+    }
+
     /// Writes the image to `disk` as the data directory of a new cluster's initial voter. Replaces any existing log and
     /// identity. After a crash, the directory holds the old node or the new node, or `finishInterrupted` can complete
     /// the new node. `progress` is called with the index of each copied entry.
@@ -123,7 +135,9 @@ package struct ClusterImage {
         state.restartLifetimes()
         state.forgetTerms()
         let members = SnapshotCodec.encode([.init(index: 0, configuration: configuration(of: identity.membership))])
-        try log.finish(timestamp: state.clock, membership: members, state: state.encodeSnapshot())
+        try log.finish(
+            timestamp: state.clock, membership: members, state: state.encodeSnapshot(),
+            sealedThrough: state.highestSealedIndex)
     }
 }
 

@@ -40,6 +40,7 @@ struct RepairedLog {
     private(set) var damage = LogDamage()
     /// Report for the operator about the skipped entries.
     private(set) var skipReport: [String] = []
+    private(set) var extent = LogExtent()
     private var remoteSegments: RemoteSegmentRecovery
     private let source: Source
     private let request: SkipRequest
@@ -178,10 +179,12 @@ struct RepairedLog {
     /// Checks and applies the entries in one reading. Returns false, and changes nothing, if an entry is damaged.
     private mutating func applyIfIntact(from first: UInt64) throws -> Bool {
         var replay = Replay(state: state)
+        var extent = LogExtent()
         do {
             try source(first) { found in
                 let entry = found.entry
                 guard found.isIntact else { throw NotIntactError() }
+                extent.add(entry, sealing: &replay.state)
                 guard entry.index > snapshotIndex else { return }
                 try Self.adoptLevel(of: entry, in: &replay.state)
                 if entry.kind.isCommand {
@@ -192,6 +195,7 @@ struct RepairedLog {
             return false
         }
         state = replay.state
+        self.extent = extent
         return true
     }
 
@@ -205,6 +209,7 @@ struct RepairedLog {
         var lost: [UInt64] = []
         let source = source
         try source(first) { found in
+            extent.add(found.entry)
             if request.contains(found.entry.index) {
                 if try !readSkipped(found) { lost.append(found.entry.index) }
                 return

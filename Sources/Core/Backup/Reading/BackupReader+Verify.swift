@@ -48,11 +48,13 @@ extension BackupReader {
         var state = base
         var end = anchor
         var isIntact = true
+        var extent = LogExtent()
         do {
             try forEachEntry(in: entries, anchor: anchor) { found in
                 let entry = found.entry
                 isIntact = isIntact && found.isIntact
                 guard isIntact, entry.index > anchor.index else { return }
+                extent.add(entry, sealing: &state)
                 end = LogPoint(index: entry.index, term: entry.term, chain: entry.chain)
                 try RepairedLog.adoptLevel(of: entry, in: &state)
                 guard entry.kind.isCommand else { return }

@@ -3,7 +3,8 @@ import HoldfastNode
 import HoldfastPorts
 
 /// Reads objects, and fetches the next ones meanwhile. With a directory for copies, each part is downloaded only
-/// once, also by a command that is run again. Only a `CopyMeter` makes an exception.
+/// once, also by a command that is run again. Copies end at half of the disk's free space, because the traffic since a
+/// base backup may be many times the disk. A `CopyMeter` may end them earlier.
 ///
 /// A copy cannot be stale, because a name never gets other bytes. A crash may tear it: the reader checks it.
 final class Downloads {
@@ -13,6 +14,8 @@ final class Downloads {
     /// large object is in memory. The sizes in a list cannot replace this limit: a store may lie.
     static let windowObjectBytes = 2 * BackupSettings().partBytes
     private static let suffix = ".part"
+    /// Space that a file may take beyond its size, in bytes.
+    private static let blockBytes = 4096
 
     let store: any BlockingStore
     /// Whether each copy is removed when it is read, and no new one is made.
@@ -22,12 +25,17 @@ final class Downloads {
     private let disk: (any Disk)?
     /// File names of the copies. The value is true if an earlier run has made the copy.
     private var copies: [ByteString: Bool] = [:]
+    /// Space that is left for new copies, in bytes.
+    private var room = 0
     private var open: [(name: String, isCopy: Bool, wait: BlockingStore.Download)] = []
 
     init(_ store: any BlockingStore, copies disk: (any Disk)?) throws {
         self.store = store
         self.disk = disk
-        for file in try disk?.list("") ?? [] where Self.isCopy(file.name) { copies[ByteString(file.name)] = true }
+        guard let disk else { return }
+        let files = try disk.list("").filter { Self.isCopy($0.name) }
+        for file in files { copies[ByteString(file.name)] = true }
+        room = (Int(clamping: try disk.space().free) - files.reduce(0) { $0 + Int($1.size) }) / 2
     }
 
     /// Returns an object; nil if it does not exist. `upcoming` are the objects that will be read next.
@@ -49,7 +57,7 @@ final class Downloads {
         let file = Self.file(of: name)
         if copies[file] != nil {
             if isLastReading { try remove(file) }
-        } else if let disk, isKept, !isLastReading, meter?.wantsCopies != false {
+        } else if let disk, isKept, !isLastReading, bytes.count + Self.blockBytes <= room, meter?.wantsCopies != false {
             let arrivedAt = meter?.now() ?? .zero
             try write(bytes, as: file, to: disk)
             let writtenAt = meter?.now() ?? .zero
@@ -64,6 +72,7 @@ final class Downloads {
         try disk.write(handle, offset: 0, [bytes])
         if meter != nil, bytes.count >= CopyMeter.syncedBytes { try disk.sync(handle) }
         copies[file] = false
+        room -= bytes.count + Self.blockBytes
     }
 
     /// Begins to read an object from its copy, or else from the store.

@@ -80,6 +80,17 @@ extension Broker {
         directory.unsealed.lazy.compactMap { partition($0)?.lowestIndexInMemory }.min()
     }
 
+    /// Last log entry whose offset index is only on disk; 0 if there is none.
+    package var highestSealedIndex: UInt64 {
+        var highest: UInt64 = 0
+        for partition in directory.topics.lazy.flatMap(\.partitions) {
+            for number in 0..<partition.runCount {
+                highest = max(highest, partition.run(number).checkpoints.last?.lastIndex ?? 0)
+            }
+        }
+        return highest
+    }
+
     /// Size of all offset indexes in memory: the number of rows, and the number of `IndexCheckpoint` summaries.
     package var indexSize: (rows: Int, checkpoints: Int) {
         var size = (rows: 0, checkpoints: 0)

@@ -40,20 +40,27 @@ package struct OfflineLog {
     }
 
     private mutating func append(_ entry: LogEntry) throws(LogStoreError) {
+        let size = EntryHeader.size + entry.payloadLength
+        // A batch has one spare file. If it needed two, a segment would outgrow its size.
+        if bytes + size > min(Self.batchBytes, Int(store.settings.segmentBytes / 2)) { try flush() }
         last = LogPoint(index: entry.index, term: entry.term, chain: entry.chain)
         batch.append(entry)
-        bytes += EntryHeader.size + entry.payloadLength
-        if bytes >= min(Self.batchBytes, Int(store.settings.segmentBytes / 2)) { try flush() }
+        bytes += size
     }
 
-    /// Ends the log with a no-op of its term, and writes a snapshot of `state` at that entry. The no-op begins a new
-    /// segment, so that all earlier entries get index files: the broker's state may refer to these files.
-    package mutating func finish(timestamp: Int64, membership: ByteSlice, state: [ByteSlice]) throws(LogStoreError) {
+    /// Ends the log with a no-op of its term, and writes a snapshot of `state` at that entry. The state refers to the
+    /// index files of the entries up to `sealed`, and only a sealed segment gets them.
+    ///
+    /// The no-op begins a new segment only for that reason. Otherwise the log would have a segment more than the
+    /// original, and a node on an equal disk might refuse writes.
+    package mutating func finish(
+        timestamp: Int64, membership: ByteSlice, state: [ByteSlice], sealedThrough sealed: UInt64
+    ) throws(LogStoreError) {
         try flush()
-        store.segments.last?.mustRoll = true
+        if let active = store.segments.last, active.first <= sealed { active.mustRoll = true }
         try appendNoop(term: store.term, timestamp: timestamp)
         try flush()
-        try maintain()
+        try maintain(mayPrepareSpare: false)
         try store.execute(store.saveFlushedMark())
         let job = store.snapshotWriteJob(index: last.index, lowestLiveIndex: store.firstIndex, membership: membership) {
             state
@@ -71,8 +78,8 @@ package struct OfflineLog {
         bytes = 0
     }
 
-    private func maintain() throws(LogStoreError) {
-        while let job = store.takeMaintenanceJob() {
+    private func maintain(mayPrepareSpare: Bool = true) throws(LogStoreError) {
+        while let job = store.takeMaintenanceJob(mayPrepareSpare: mayPrepareSpare) {
             try wrapDiskError { () throws(DiskError) in try job.work(store.disk) }
             try store.execute(store.onMaintenanceDone(job, failure: nil))
         }

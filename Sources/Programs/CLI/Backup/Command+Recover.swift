@@ -37,8 +37,9 @@ extension Command {
               4. Stop the other survivors and start this node as usual. It is now a single-node cluster with a new id.
               5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add', or with auto-format.
 
-            With the node's --config, the command reports whether the node or the continuous backup is newer. If the
-            bucket is unreachable, it prints a warning and continues.
+            Pass the node's --config for its cluster key, its segment-bytes and its bucket. The command then reports
+            whether the node or the continuous backup is newer. If the bucket is unreachable, it prints a warning and
+            continues. If the admin ports use TLS, start --admin with https://, and give a private CA in --tls-ca.
 
             Damaged records are listed, and are dropped only with --give-up-damaged. This also recovers a single-node
             cluster that cannot start because of damage.
@@ -52,6 +53,8 @@ extension Command {
             (try checkSurvivor(disk, directory, arguments), nil)
         }
     }
+
+    private static let adviceOnSpace = "The old log stays until the new one is complete, so use --to with a larger disk"
 
     /// Reads and checks a stopped node. Returns it, and the id for its new cluster; nil for a random id.
     typealias SurvivorCheck = (SystemDisk, NewDirectory) throws -> (survivor: SurvivingNode, cluster: ClusterID?)
@@ -101,7 +104,7 @@ extension Command {
     private static func checkSurvivor(
         _ disk: SystemDisk, _ directory: NewDirectory, _ arguments: Arguments
     ) throws -> SurvivingNode {
-        let key = try ClusterKey.read(inDirectory: disk.root)
+        let key = try arguments.configuredKey()?.key ?? ClusterKey.read(inDirectory: disk.root)
         var survivor = try SurvivingNode(
             disk, settings: directory.settings, entropy: SystemEntropy(), observer: try CrashReporter.watchEntries(),
             bucket: try NewDirectory.tieredStorageBucket(arguments))
@@ -116,6 +119,9 @@ extension Command {
             : "If another node is left, run both: they will repair each other"
         try NewDirectory.check(survivor.image.damage, arguments, advice: advice)
         guard arguments.has("accept-loss") || arguments.has("salvage") else {
+            if !arguments.has("to"), let shortage = try directory.shortage(for: survivor.image, on: disk) {
+                Console.error("warning: \(shortage). \(adviceOnSpace)")
+            }
             throw CommandError.failed("nothing was changed; add --accept-loss to recover from this node")
         }
         let held = survivor.image.state.holdExpiry()
@@ -173,11 +179,7 @@ extension Command {
             try NewDirectory.requireUnused(target)
             try key?.write(to: target)
         }
-        do {
-            try directory.write(survivor.image, to: target, as: identity)
-        } catch LogStoreError.disk(let failure) where failure.errno == ENOSPC {
-            throw CommandError.failed("\(target.root) has no space for a copy of the log; use --to with another disk")
-        }
+        try directory.write(survivor.image, to: target, as: identity, advice: adviceOnSpace)
         return identity
     }
 

@@ -39,8 +39,9 @@ extension Command {
             The command modifies no existing object, and prints the last entry that it restored. If the old cluster is
             still writing to the bucket, pass that entry as --until-entry when you restore the other nodes.
 
-            If the command is interrupted, run it again: downloads are kept in DIR until the log is written. If the
-            bucket is faster than the disk, only the first downloads are kept, and the rest are downloaded twice.
+            DIR needs no more space than a node had at that entry. Pass the node's --config for its segment-bytes, its
+            bucket and its cluster-key-file. If the command is interrupted, run it again. Downloads are kept in DIR
+            while it has room to spare and is faster than the bucket. Otherwise, live records are downloaded twice.
 
             \(TimeText.help)
             """,
@@ -48,12 +49,14 @@ extension Command {
     ) { arguments throws(CommandError) in
         let path = try arguments.text("data")
         let directory = try NewDirectory(arguments)
-        let given = try givenKey(arguments)
+        var given = try givenKey(arguments)
+        if given == nil { given = try arguments.configuredKey() }
         let source = try BackupSource(try arguments.text("from"), arguments)
         let named = try NewDirectory.tieredStorageBucket(arguments)
         let (disk, copies) = try namingErrors(with: path) { () -> (SystemDisk, SystemDraftDisk?) in
             let disk = try SystemDisk(root: path)
             if try ClusterImage.pendingIdentity(on: disk) == nil { try NewDirectory.requireUnused(disk) }
+            try ClusterImage.removeDraft(on: disk)
             guard source.isBucket else { return (disk, nil) }
             let folder = try SystemDisk(root: "\(path)/\(downloadDirectory)")
             return (disk, try SystemDraftDisk(folder, limit: pendingCalls))
@@ -76,10 +79,15 @@ extension Command {
                 return "kept the cluster key in \(path)/\(ClusterKey.fileName)"
             }
             try NewDirectory.requireUnused(disk)
+            point.removeCopiesWhileReading()
+            if let copies, try directory.shortage(for: image, on: disk) != nil {
+                try reader.removeCopies()
+                try copies.finish()
+            }
             let chosen = try given ?? defaultKey(path, identity.cluster, peers)
             try chosen.key.write(to: disk)
-            point.removeCopiesWhileReading()
-            try directory.write(image, to: disk, as: identity)
+            let advice = "Nothing was restored. To accept writes, a node also needs min-free-bytes"
+            try directory.write(image, to: disk, as: identity, advice: advice)
             return chosen.origin
         }
         try namingErrors(with: path) {

@@ -18,7 +18,9 @@ extension Command {
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
             Flag("bytes-per-second", "N", "maximum copy rate [no limit]"),
             Flag(switch: "without-remote-segments", "skip records that are only in tiered storage"),
-            Flag("download-dir", "DIR", "directory for downloaded objects", default: "holdfast-download"),
+            Flag(
+                "download-dir", "DIR", "directory for downloads; uses up to half of its free space",
+                default: "holdfast-download"),
         ] + BackupSource.flags + Flag.cluster,
         details: """
             The command creates the topic or queue, and never overwrites an existing one. A topic is restored with its

@@ -17,7 +17,7 @@ extension Command {
             Flag(switch: "unread", "do not decode the entries; use this if one of them crashes the command"),
             Flag("to", "DIR", "write the new cluster to this empty directory and leave --data unchanged"),
             NewDirectory.giveUpFlag, NewDirectory.giveUpRemoteSegmentsFlag, NewDirectory.giveUpAtomicityFlag,
-            NewDirectory.segmentFlag,
+            NewDirectory.segmentFlag, .nodeConfiguration,
         ],
         details: """
             Use this only if a bug crashes at least half of the voters at the same entry, and no other build avoids it.

@@ -2,6 +2,7 @@ import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
+import HoldfastConfiguration
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastObjectStorage
@@ -10,7 +11,7 @@ import HoldfastSystemIO
 
 /// Steps that `holdfast restore` and `holdfast recover` share when they write the data directory of a new cluster.
 struct NewDirectory {
-    static let segmentFlag = Flag("segment-bytes", "BYTES", "size of each log segment", default: "134217728")
+    static let segmentFlag = Flag("segment-bytes", "BYTES", "size of each log segment [the node's setting]")
     static let giveUpFlag = Flag(switch: "give-up-damaged", "drop damaged records and keep all others")
     static let giveUpRemoteSegmentsFlag = Flag(
         switch: "give-up-remote-segments", "also drop intact remote segments that precede lost records")
@@ -32,7 +33,8 @@ struct NewDirectory {
     let settings: LogStoreSettings
 
     init(_ arguments: Arguments) throws(CommandError) {
-        let bytes = try arguments.integer("segment-bytes", in: (1 << 20)...(1 << 31))
+        let name = "segment-bytes"
+        let bytes = try arguments.nodeSettings([name]) { values throws(ConfigurationError) in try values.integer(name) }
         settings = LogStoreSettings(segmentBytes: UInt64(bytes))
         do throws(SystemError) {
             // Raise the limit on open files, because a log keeps all its segments open.
@@ -98,11 +100,36 @@ struct NewDirectory {
         }
     }
 
-    func write(_ image: ClusterImage, to disk: SystemDisk, as identity: NodeIdentity) throws {
+    /// Says that the log of `image` may not fit on `disk`; nil if it fits.
+    func shortage(for image: ClusterImage, on disk: SystemDisk) throws -> String? {
+        let (needed, free) = (image.fileBytes(settings), try disk.space().free)
+        if needed <= free { return nil }
+        func text(_ bytes: UInt64) -> String { NumberText.bytes(Int64(clamping: bytes)) }
+        return "the new log needs up to \(text(needed)) with segment-bytes \(text(settings.segmentBytes)), "
+            + "and \(disk.root) has \(text(free)) free"
+    }
+
+    /// Writes the new node. It tries even if space seems short, because a file system may compress. `advice` says what
+    /// to do about a full disk.
+    func write(_ image: ClusterImage, to disk: SystemDisk, as identity: NodeIdentity, advice: String) throws {
+        try ClusterImage.removeDraft(on: disk)
+        let shortage = try shortage(for: image, on: disk)
+        if let shortage { Console.error("warning: \(shortage)") }
         let draft = try SystemDraftDisk(disk, limit: Self.pendingSyncs)
-        try image.install(on: disk, as: identity, settings: settings, entropy: SystemEntropy(), draft: draft) { index in
-            if index % 64 == 0 { Progress.show("writing entry \(index) of \(image.last)") }
+        defer { Progress.show(nil) }
+        do {
+            try image.install(on: disk, as: identity, settings: settings, entropy: SystemEntropy(), draft: draft) {
+                if $0 % 64 == 0 { Progress.show("writing entry \($0) of \(image.last)") }
+            }
+        } catch  where Self.isOutOfSpace(error) {
+            let needed = NumberText.bytes(Int64(clamping: image.fileBytes(settings)))
+            let reason = shortage ?? "the new log needs up to \(needed), and other files have taken that space"
+            throw CommandError.failed("the disk is full: \(reason). \(advice)")
         }
-        Progress.show(nil)
+    }
+
+    private static func isOutOfSpace(_ error: any Error) -> Bool {
+        if case LogStoreError.disk(let failure) = error { return failure.isOutOfSpace }
+        return (error as? DiskError)?.isOutOfSpace == true
     }
 }

@@ -242,6 +242,14 @@ import Testing
         #expect(try copies.list("").isEmpty && reader.problems.isEmpty)
     }
 
+    @Test func copiesTakeAtMostHalfOfTheFreeSpace() throws {
+        let copies = SimulatedDisk(seed: 2)
+        copies.capacity = 20_000
+        let point = try RestorePoint(.newest, from: try rig.reader(copies: copies))
+        #expect(try 1...2 ~= copies.list("").count, "each copy takes at least a block of 4 KiB")
+        #expect(try rig.restoreAndRead(point) == all)
+    }
+
     @Test(arguments: [false, true]) func copiesEndOnlyIfTheDiskIsSlowerThanTheBucket(isDiskSlow: Bool) throws {
         let (copies, parts) = (SimulatedDisk(seed: 2), rig.bucket.names.filter { $0.contains("/parts/") })
         var downloads: [String] = []
