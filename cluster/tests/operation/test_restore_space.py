@@ -160,6 +160,7 @@ def test_segments_have_the_size_of_the_flag_the_environment_or_the_file(start, s
     assert sizes(*SEGMENTS, HOLDFAST_SEGMENT_BYTES="2MiB") == {MIB}
 
 
+@pytest.mark.slow(seconds=20)
 def test_the_offset_index_of_the_traffic_since_the_base_backup_does_not_stay_in_the_state(new_cluster, bucket, scratch):
     cluster = new_cluster(nodes=1, serve_options=(*bucket.serve_options, QUICK[-1]))
     await_upload(cluster)
