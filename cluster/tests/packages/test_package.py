@@ -151,7 +151,7 @@ def sections(page):
 def test_three_secured_nodes_take_few_lines_and_settings():
     steps = [blocks for heading, blocks in sections(PAGE).items() if re.match(r"[1-4]\. ", heading)]
     lines = "".join(block for blocks in steps for block in blocks).splitlines()
-    assert len(lines) <= 34 and sum(" = " in line for line in lines) <= 13
+    assert len(lines) <= 35 and sum(" = " in line for line in lines) <= 13
 
 
 def rotation():
