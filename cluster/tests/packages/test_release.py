@@ -4,12 +4,16 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import yaml
 
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.processes import session
+from holdfast_cluster.testing.apt import apt_configuration
+from holdfast_cluster.waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
 BUILD = REPOSITORY / ".build"
@@ -42,21 +46,37 @@ def require(*needs):
             pytest.skip(f"{need} is missing; cluster/test --all installs it on Debian, with root and micromamba")
 
 
-def tell(story, folder, release):
+def require_podman():
+    if subprocess.run([*NAMESPACES, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
+        pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
+    require("podman", "runc")
+
+
+def tell(story, folder, release, **variables):
     """Runs a function of container_stories.py in namespaces of its own."""
+    run_in_namespaces([HERE / "container_stories.py", story, release], folder, variables, seconds=700)
+
+
+def run_in_namespaces(words, folder, variables, seconds, is_online=False):
     variables = {
+        **variables,
         "PATH": f"{TOOLS}:/usr/sbin:/sbin:{os.environ['PATH']}",
         "HOME": str(folder),
         "PYTHONPATH": str(REPOSITORY / "cluster"),
         "CLUSTER_HOLDFAST": str(require_binary()),
     }
-    command = [*NAMESPACES, sys.executable, "-u", HERE / "container_stories.py", story, release]
+    command = [*NAMESPACES, sys.executable, "-u", *words]
     with (
         open(folder / "output", "w") as log,
         session(command, cwd=folder, env=variables, stdout=log, stderr=log) as process,
+        ExitStack() as stack,
     ):
+        if is_online:
+            own = os.readlink("/proc/self/ns/net")
+            wait_until(lambda: os.readlink(f"/proc/{process.pid}/ns/net") != own, 30, "the network namespace")
+            stack.enter_context(session(["slirp4netns", "--configure", str(process.pid), "tap0"], stderr=log))
         try:
-            code = process.wait(700)
+            code = process.wait(seconds)
         finally:
             print(output := (folder / "output").read_text()[-20000:])
     if code == CANNOT_RUN:
@@ -67,11 +87,9 @@ def tell(story, folder, release):
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
     """Folder with the files of docker/release for this build."""
-    if subprocess.run([*NAMESPACES, "ip", "link", "add", "type", "bridge"], capture_output=True).returncode != 0:
-        pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
-    require("podman", "runc")
+    require_podman()
     folder = tmp_path_factory.mktemp("release")
-    tell("make_release", folder, folder / "files")
+    tell("make_release", folder, folder / "files", APT_CONFIG=str(apt_configuration(folder / "apt")))
     yield folder / "files"
     shutil.rmtree(folder)
 
@@ -92,6 +110,17 @@ def test_a_new_user_can(story, release, scratch):
     tell(story, scratch, release)
 
 
+@pytest.mark.slow(seconds=1200)
+@pytest.mark.timeout(6000)
+def test_compose_builds_and_starts_a_cluster_from_a_clone(scratch):
+    require_podman()
+    require("slirp4netns", "/dev/net/tun", TOOLS / "docker-compose", BUILD / "swift-base", REPOSITORY / ".git")
+    toolchain = Path(shutil.which("swiftc") or "/opt/swift/usr/bin/swiftc").resolve().parents[2]
+    if toolchain == Path("/"):
+        pytest.skip("the Swift toolchain has no folder of its own, so it cannot be copied into an image")
+    run_in_namespaces([HERE / "clone_story.py", toolchain], scratch, {}, seconds=5400, is_online=True)
+
+
 def test_compose_accepts_the_file_that_builds_the_image():
     require(TOOLS / "docker-compose")
     subprocess.run([TOOLS / "docker-compose", "config", "--quiet"], cwd=REPOSITORY / "docker", check=True)
@@ -100,6 +129,45 @@ def test_compose_accepts_the_file_that_builds_the_image():
 def test_actionlint_accepts_the_workflows():
     require(TOOLS / "actionlint")
     subprocess.run([TOOLS / "actionlint", *REPOSITORY.glob(".github/workflows/*")], check=True)
+
+
+def run_step(job, name, folder, **variables):
+    """Runs a step of the release workflow as GitHub does, for the repository Some/Where."""
+    workflow = yaml.safe_load((REPOSITORY / ".github/workflows/release.yaml").read_text())
+    assert workflow["permissions"] == {"contents": "read"} and "permissions" not in workflow["jobs"]["build"]
+    (script,) = (step["run"] for step in workflow["jobs"][job]["steps"] if step.get("name") == name)
+    variables = {**os.environ, "GITHUB_REPOSITORY": "Some/Where", **variables}
+    return subprocess.run(["bash", "-ec", script], cwd=folder, env=variables).returncode
+
+
+def test_a_tag_must_name_the_version():
+    version = yaml.safe_load((REPOSITORY / "docker/helm/Chart.yaml").read_text())["appVersion"]
+    for tag, code in ((f"v{version}", 0), (f"v{version}1", 1)):
+        assert run_step("build", "Check that the tag names the version", REPOSITORY, GITHUB_REF_NAME=tag) == code
+
+
+def test_a_tag_publishes_the_files_and_the_image_of_both_architectures(release, scratch):
+    """Both artifacts are this machine's release. The programs docker and gh only record their arguments."""
+    own = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
+    for architecture in ("amd64", "arm64"):
+        folder = scratch / f"holdfast-{architecture}"
+        folder.mkdir()
+        for file in release.iterdir():
+            shutil.copy(file, folder / file.name.replace(own, architecture))
+        (folder / "SHA256SUMS").write_text((release / "SHA256SUMS").read_text().replace(own, architecture))
+    for program in ("docker", "gh"):
+        (scratch / program).write_text(f'#!/bin/sh\necho {program} "$@" >> {scratch}/calls\n')
+        (scratch / program).chmod(0o755)
+    variables = {"PATH": f"{scratch}:{os.environ['PATH']}", "GITHUB_REF_NAME": "v1.2.3", "GITHUB_ENV": "variables"}
+    image = "ghcr.io/some/where:1.2.3"
+    assert run_step("publish", "Push the image", scratch, **variables) == 0
+    assert (scratch / "variables").read_text() == f"IMAGE={image}\n"
+    assert run_step("publish", "Publish the release", scratch, **variables, IMAGE=image) == 0
+    assert f"docker manifest create {image} {image}-amd64 {image}-arm64\n" in (scratch / "calls").read_text()
+    checked = subprocess.check_output(["sha256sum", "--check", "../SHA256SUMS"], cwd=scratch / "release")
+    assert len(checked.splitlines()) == 10
+    node = yaml.safe_load((scratch / "release/compose.yaml").read_text())["services"]["node1"]
+    assert node["image"] == image and "pull_policy" not in node
 
 
 def test_arm64_uses_the_crc_instructions_only_if_the_processor_has_them(scratch):
