@@ -24,6 +24,8 @@ package final class HoldfastServer {
     private static let reloadSignal: Int32 = 1
     /// Interval at which the gateways check their deadlines.
     private static let gatewayTickMilliseconds = 50
+    /// Interval at which free memory is returned to the system. Under load, that takes a few milliseconds.
+    private static let trimInterval = Duration.seconds(60)
 
     package let logger: LineLogger
     package let loop: EventLoop
@@ -149,6 +151,7 @@ package final class HoldfastServer {
     /// Serves until the node stops, and returns the exit code.
     package func run() -> Int32 {
         scheduleTick()
+        scheduleTrim()
         hub.turns.request = { [loop] in loop.soon {} }
         loop.onTurnEnd { [unowned self] in
             if runtime.endTurn().isCutShort { loop.soon {} }
@@ -178,6 +181,14 @@ package final class HoldfastServer {
             logger.reportSuppressed()
             admin.api.context.audit.tick(now: loop.now)
             scheduleTick()
+        }
+    }
+
+    /// Another thread would delay the loop just as much, because it would hold the allocator's lock.
+    private func scheduleTrim() {
+        loop.schedule(after: Self.trimInterval) { [unowned self] in
+            ProcessMetrics.trimMemory()
+            scheduleTrim()
         }
     }
 

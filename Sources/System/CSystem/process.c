@@ -128,6 +128,8 @@ int holdfast_tune_memory(void) {
     return ok ? 0 : -EINVAL;
 }
 
+void holdfast_trim_memory(void) { malloc_trim(0); }
+
 int64_t holdfast_resident_bytes(void) {
     char text[128];
     int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);

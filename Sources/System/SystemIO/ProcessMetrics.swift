@@ -13,6 +13,10 @@ package enum ProcessMetrics {
         if result < 0 { throw SystemError("tuning the allocator", errno: -result) }
     }
 
+    /// Returns free memory to the system. The allocator keeps it for reuse, so the resident memory would otherwise stay
+    /// at that of the largest burst so far.
+    package static func trimMemory() { holdfast_trim_memory() }
+
     /// Raises the limit of open files to the highest permitted value. Every client and every segment of the log takes a
     /// descriptor. The usual limit of 1,024 is soon used up, and a log that cannot open its next file terminates the
     /// process.

@@ -11,7 +11,7 @@ from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from kafka.record import MemoryRecordsBuilder
 
 from holdfast_cluster.certificates import SASL, SSL, secure_options
-from holdfast_cluster.testing.clusters import neighbour, total_metric
+from holdfast_cluster.testing.clusters import metric, neighbour, total_metric
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.secure_clients import client_certificate, write
@@ -160,3 +160,15 @@ def test_the_salt_of_an_unknown_user_depends_on_the_cluster_alone(new_cluster):
     ours.nodes[0].start()
     assert {challenge(node, "nobody") for node in ours.nodes} == {first}
     assert challenge(other.nodes[0], "nobody") != first
+
+
+@pytest.mark.slow(seconds=65)
+def test_the_memory_of_a_burst_is_returned(new_cluster):
+    node = new_cluster(nodes=1).leader()
+    size = 50 << 20
+    limit = metric(node, "holdfast_resident_bytes") + size // 2
+    with socket.create_connection((node.host, node.kafka_port)) as client:
+        # The request stays incomplete.
+        client.sendall((size + 1).to_bytes(4) + PRODUCE.to_bytes(2) + bytes(size - 2))
+        wait_until(lambda: metric(node, "holdfast_resident_bytes") > limit, 30, "the request to take memory")
+    wait_until(lambda: metric(node, "holdfast_resident_bytes") < limit, 150, "the memory to be returned")

@@ -225,6 +225,8 @@ int holdfast_thread_set_background(void);
 /// Tells the allocator to keep large freed buffers, instead of returning them to the system each time, and limits the
 /// number of its arenas. Call it once, before other threads start.
 int holdfast_tune_memory(void);
+/// Returns the allocator's free pages to the system, even those in the middle of the heap.
+void holdfast_trim_memory(void);
 int64_t holdfast_resident_bytes(void);
 /// Sets `identity` to the id of the kernel's current boot, with its 128 bits folded into 64. Returns a negated errno if
 /// the kernel does not tell the id.
