@@ -59,8 +59,8 @@ extension Command {
         flags: [contextFlag] + addFlags,
         details: """
             With --login, the command prompts for the password or reads it from the first line of standard input;
-            HOLDFAST_PASSWORD is ignored. With --password-file, only the path of the file is saved. Repeating the command
-            changes nothing, and it never overwrites a context that has other values.
+            HOLDFAST_PASSWORD is ignored. With --password-file, only the path of the file is saved. Repeating the
+            command changes nothing, and it never overwrites a context that has other values.
 
             Contexts are stored in $XDG_CONFIG_HOME/holdfast/contexts, usually ~/.config/holdfast/contexts. Only you can
             read this file.

@@ -14,8 +14,10 @@ struct KafkaConfiguration: ProtocolConfiguration {
         Setting("kafka-listen", "HOST:PORT", "address for Kafka clients", "127.0.0.1:9092"),
         Setting(
             "kafka-advertise", "HOST:PORT",
-            "address advertised to Kafka clients (default: kafka-listen, with this node's host in peers instead of 0.0.0.0)"
-        ),
+            """
+            address advertised to Kafka clients (default: kafka-listen, with this node's host in peers instead of \
+            0.0.0.0)
+            """),
         Setting(
             "rack", "NAME", "rack or availability zone; Kafka consumers with this client.rack fetch from this node"),
         Setting(
