@@ -5,6 +5,8 @@ enum LimitRule {
     static let lineColumns = 120
 
     static func check(_ file: SourceFile) -> [Violation] {
+        // Golden files are generated.
+        if file.path.hasPrefix("Tests/Formats/") { return [] }
         var found: [Violation] = []
         if file.lines.count > fileLines {
             found.append(file.violation(0, "limit", "\(file.lines.count) lines, \(fileLines) are allowed"))

@@ -175,7 +175,9 @@ package struct SettingValues: Sendable {
     package func address(_ name: String) throws(ConfigurationError) -> Address {
         let value = try text(name)
         if let address = Address(value) { return address }
-        guard value.hasSuffix(":0") else { throw ConfigurationError("\(name) '\(value)' is not HOST:PORT") }
+        guard value.hasSuffix(":0"), Address(value.dropLast() + "1") != nil else {
+            throw ConfigurationError("\(name) '\(value)' is not HOST:PORT")
+        }
         throw ConfigurationError(
             "\(name) '\(value)' needs a fixed port; only the listeners of 'holdfast dev' accept port 0")
     }

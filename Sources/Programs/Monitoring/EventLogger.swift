@@ -49,7 +49,7 @@ package struct EventLogger {
     }
 
     private func log(_ difference: StateDifference, at index: UInt64) {
-        for alarm in difference.alarms {
+        for alarm in difference.alarms(leader: replica.leaderID) {
             logger.error("states differ", ["index": index, "finding": alarm.text, "advice": alarm.advice])
         }
     }

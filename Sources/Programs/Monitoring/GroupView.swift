@@ -34,7 +34,7 @@ extension AdminHandler {
     package func group(named name: ByteString) -> GroupView? {
         let reports = hub.gateways.compactMap { gateway in gateway.report(ofGroup: name).map { (gateway, $0) } }
         let stored = broker.group(named: name)
-        let isShared = broker.subscriptions.has(group: name)
+        let isShared = broker.subscriptions.has(group: name) || stored == nil && broker.hasEmptyShareGroup(name)
         var sum: GroupReport?
         if isShared || !reports.isEmpty {
             let topic = broker.topic(named: Subscription.deadLetterTopic(ofGroup: name))

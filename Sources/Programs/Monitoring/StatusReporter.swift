@@ -60,6 +60,7 @@ package final class StatusReporter: AdminHandler {
         if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
         if let loss = replica.raft.possibleLoss { return .text("not ready; \(loss)\n", status: 503) }
         if replica.raft.isLeftOut { return .text("not ready; it was left out when a loss was accepted\n", status: 503) }
+        if replica.hasDiverged { return .text("not ready; \(Outage.diverged)\n", status: 503) }
         if replica.isOldCopy, let reason = replica.raft.campaignBlocker {
             return .text("not ready; \(reason)\n", status: 503)
         }

@@ -357,7 +357,7 @@ package final class GatewayHub {
         leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
         unavailableSince = hasLeader && !replica.lacksState && !users.areStale ? nil : unavailableSince ?? now
         let isOutage = unavailableSince.map { now - $0 >= settings.outageTimeout } ?? false
-        outage = !isOutage ? nil : hasLeader ? .catchingUp : .noLeader
+        outage = replica.hasDiverged ? .diverged : !isOutage ? nil : hasLeader ? .catchingUp : .noLeader
     }
 
     /// Time for which this node has known no leader; zero while it knows one.

@@ -11,6 +11,12 @@ struct BatchID: Equatable {
     let recordCount: Int32
 }
 
+/// A user with records in a batch, and the credential that it has logged in with.
+struct Login: Equatable {
+    let user: ByteString
+    let credential: CredentialVersion
+}
+
 /// Outcome of one batch, as the leader reports it.
 enum BatchOutcome: Equatable {
     case stored(AppendedRecords)
@@ -39,7 +45,7 @@ enum ProxyMessage: Equatable {
     /// Maximum size of a batch, a call or a response, in bytes.
     static let maximumPayloadBytes = SessionMessage.maximumBytes
 
-    case append(BatchID, deadline: Instant, payload: ByteSlice)
+    case append(BatchID, deadline: Instant, [Login], payload: ByteSlice)
     /// Requests the outcome of a batch that was sent on an earlier connection.
     case find(BatchID)
     case outcome(BatchID, BatchOutcome)
@@ -52,7 +58,8 @@ enum ProxyMessage: Equatable {
 
     var payload: ByteSlice? {
         switch self {
-        case .append(_, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes), .notification(_, let bytes):
+        case .append(_, _, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes),
+            .notification(_, let bytes):
             bytes
         case .find, .outcome, .failure, .status, .session: nil
         }
@@ -91,7 +98,7 @@ extension ProxyMessage {
     /// Encodes everything but the payload.
     func encodeHead(into writer: inout ByteWriter) {
         switch self {
-        case .append(let id, let deadline, _): writer.write(Kind.append, id, deadline)
+        case .append(let id, let deadline, let logins, _): writer.write(Kind.append, id, deadline, logins)
         case .find(let id): writer.write(Kind.find, id)
         case .outcome(let id, .stored(let records)):
             writer.write(Kind.stored, id, records.baseOffset, records.logAppendTime, records.logStartOffset)
@@ -118,7 +125,8 @@ extension ProxyMessage {
         var reader = ByteReader(frame)
         func rest() throws(DecodeError) -> ByteSlice { try reader.bytes(reader.remaining) }
         switch try Kind(from: &reader) {
-        case .append: self = .append(try reader.read(), deadline: try reader.read(), payload: try rest())
+        case .append:
+            self = .append(try reader.read(), deadline: try reader.read(), try reader.read(), payload: try rest())
         case .find: self = .find(try reader.read())
         case .stored:
             let id: BatchID = try reader.read()
@@ -152,6 +160,15 @@ extension Instant: BinaryCodable {
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(sinceStart: .nanoseconds(try reader.int64()))
+    }
+}
+
+extension Login: BinaryCodable {
+    func encode(into writer: inout ByteWriter) { writer.write(user, credential) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        user = try reader.read()
+        credential = try reader.read()
     }
 }
 

@@ -1,10 +1,13 @@
 """Nodes compare their states, and name the one that differs."""
 
+import socket
+
 import pytest
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import leader_and_followers, metric
+from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
 from holdfast_cluster.waiting import wait_until
 
@@ -18,7 +21,7 @@ def has_agreed(node):
 
 
 @pytest.mark.slow(seconds=15)
-def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
+def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster, scratch):
     cluster = new_cluster(serve_options=FREQUENT_SNAPSHOTS)
     wait_until(lambda: all(map(has_agreed, cluster.nodes)), 30, "a comparison")
     assert not alarms(cluster.wait_ready())
@@ -32,6 +35,11 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
 
     with pytest.raises(ClusterError, match="different state from the majority"):
         cluster.change("transfer", "--to", odd.number)
+    wait_until(lambda: "closing the client ports" in odd.log.read_text(), 30, "closed ports")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection((odd.host, odd.rocketmq_port))
+    holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", f"{odd.admin},{cluster.leader().admin}")
+    assert "backup started" not in odd.log.read_text()
     # After a restart beside only one other node, no majority could tell which state is right.
     healthy, third = (node for node in cluster.nodes if node is not odd)
     cluster.kill_all()
@@ -39,6 +47,9 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
     healthy.start()
     wait_until(lambda: healthy.ready() and cluster.leader() is healthy, 60, "a leader with the right state")
     assert not odd.ready() and [one["node"] for one in alarms(odd)] == [odd.number]
+    odd.stop()
+    assert "state differed" in holdfast(cluster, "recover", "--data", odd.data, "--salvage", "--to", scratch / "new")
+    odd.start()
     third.start()
 
     cluster.reseed(odd)

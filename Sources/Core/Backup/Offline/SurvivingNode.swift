@@ -16,6 +16,8 @@ package struct SurvivingNode {
     package let isDamaged: Bool
     /// Number of committed entries that are gone from the end of the log.
     package let lostCommitCount: UInt64
+    /// See `LogStore.hasDiverged`.
+    package let hasDiverged: Bool
 
     package var lastTerm: UInt64 { image.term }
     package var voters: [MemberID] { image.configuration.membership.voters }
@@ -64,6 +66,7 @@ package struct SurvivingNode {
             entries,
             configuration: restored.configurations.newest, oldest: first, last: last, term: lastTerm)
         lostCommitCount = log.lostCommitCount
+        hasDiverged = log.hasDiverged
         isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty
     }
 }

@@ -40,6 +40,7 @@ extension Replica {
     package var log: LogStore { _read { yield storage.log } }
     package var broker: Broker { machine.broker }
     /// `RateQuotaTable.changedAt`. Each request needs it, and this is cheaper than the way through `broker`.
+    package var hasDiverged: Bool { comparison.hasDiverged }
     package var accessIndex: UInt64 { machine.broker.accessIndex }
     package var rateQuotasChangedAt: UInt64 { machine.broker.rateQuotasChangedAt }
     /// Largest timestamp of an entry that this node has stored since its start, in milliseconds since 1970.

@@ -102,8 +102,9 @@ package enum QueueError: Error, Equatable, Sendable {
         case .notFound, .broker(.unknownTopic), .broker(.unknownExchange): .notFound
         case .locked, .disconnected: .locked
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
-        case .accessRefused, .lockedOut, .deletionDenied, .reservedArgument: .forbidden
-        case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
+        case .accessRefused, .deletionDenied, .reservedArgument: .forbidden
+        // A client that has the new password must connect again, and must not give its message up.
+        case .notEnoughReplicas, .notEnoughReplicasAfterCommit, .lockedOut: .unavailable
         case .invalidArgument, .argumentsTooLarge, .nameTakenByTopic, .outOfMemory, .tooManyConsumers,
             .tooManyExclusiveQueues, .tooCostlyToRoute, .copiesTooLarge, .excessiveDelay, .tooCostlyToKeep,
             .transactionTooLarge, .tooManyMessagesInTransaction, .tooManyQueuesInTransaction, .costlyPolicies:

@@ -28,6 +28,9 @@ package final class BackupResource: AdminHandler {
         let session = try parameters.unsigned("session")
         let index = try parameters.unsigned("index")
         try parameters.finish()
+        guard !replica.hasDiverged else {
+            throw AdminError(503, "states-differ", "this node has a different state from the majority; use another")
+        }
         replica.backups.begin(session, of: node.identity.cluster, including: index) { [context] result in
             if case .success(let begun) = result { context.logger.info("backup started", ["index": begun.last.index]) }
             respond(Self.response(result.map { $0.encoded() }))

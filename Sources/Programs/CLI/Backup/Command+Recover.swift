@@ -110,6 +110,11 @@ extension Command {
             bucket: try NewDirectory.tieredStorageBucket(arguments))
         if !arguments.has("salvage") { try checkOtherNodes(survivor, key: key, arguments) }
         try Output.printAll(losses(survivor.image.state))
+        if survivor.hasDiverged {
+            Console.error(
+                "warning: this node's state differed from that of the majority, and the new cluster will inherit it. "
+                    + "Check its users, permissions, settings and offsets afterwards")
+        }
         NewDirectory.warnAboutTransactions(of: survivor.image.state)
         warnAboutRemoteSegments(of: survivor.image.state)
         if !arguments.has("salvage") { try compareBackup(with: survivor, arguments) }

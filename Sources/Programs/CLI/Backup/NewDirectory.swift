@@ -102,7 +102,8 @@ struct NewDirectory {
 
     /// Says that the log of `image` may not fit on `disk`; nil if it fits.
     func shortage(for image: ClusterImage, on disk: SystemDisk) throws -> String? {
-        let (needed, free) = (image.fileBytes(settings), try disk.space().free)
+        let needed = image.fileBytes(settings)
+        let free = try disk.space().free
         if needed <= free { return nil }
         func text(_ bytes: UInt64) -> String { NumberText.bytes(Int64(clamping: bytes)) }
         return "the new log needs up to \(text(needed)) with segment-bytes \(text(settings.segmentBytes)), "

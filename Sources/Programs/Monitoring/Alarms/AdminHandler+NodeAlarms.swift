@@ -46,6 +46,8 @@ extension AdminHandler {
 
     var readinessAlarms: [Alarm] {
         if replica.raft.isLeftOut { return [.leftOut(localID)] }
+        // The alarm about the state has the right advice.
+        if replica.hasDiverged { return [] }
         if let loss = replica.raft.possibleLoss {
             let text = "Node \(localID) is waiting: \(loss)."
             return [Alarm(code: .possibleLoss, node: localID, text: text, advice: loss.advice)]

@@ -3,12 +3,13 @@ import HoldfastPorts
 
 extension AdminHandler {
     /// Alarms about nodes whose states differ. Every node knows them, so a new leader has them at once.
-    var stateAlarms: [Alarm] { replica.comparison.difference.alarms }
+    var stateAlarms: [Alarm] { replica.comparison.difference.alarms(leader: replica.leaderID) }
 }
 
 extension StateDifference {
-    package var alarms: [Alarm] {
-        var alarms = outvoted.map { Self.alarm(about: $0) }
+    package func alarms(leader: NodeID?) -> [Alarm] {
+        let isServed = leader.map { !outvoted.contains($0) } ?? false
+        var alarms = outvoted.map { Self.alarm(about: $0, isNeeded: !isServed) }
         guard !disputed.isEmpty else { return alarms }
         let names = disputed.map(\.description).joined(separator: ", ")
         alarms.append(
@@ -21,11 +22,15 @@ extension StateDifference {
         return alarms
     }
 
-    private static func alarm(about node: NodeID) -> Alarm {
-        Alarm(
+    private static func alarm(about node: NodeID, isNeeded: Bool) -> Alarm {
+        let keep =
+            "Keep its data, because the other running nodes may lack its entries. Start the nodes that are down. If "
+            + "they are lost and no leader is elected, 'holdfast recover' on node \(node) keeps its messages, but also "
+            + "its state."
+        return Alarm(
             code: .statesDiffer, level: .red, node: node,
             text: "Node \(node) has a different state from the majority after the same log entry. "
-                + "It does not lead, and reports itself as not ready.",
-            advice: NodeError.replacementAdvice(for: node))
+                + "It serves no clients.",
+            advice: isNeeded ? keep : NodeError.replacementAdvice(for: node))
     }
 }

@@ -203,6 +203,8 @@ package final class ClientLink {
         hub.refusals.verify(basedOn: hub.refusals.version) { [weak self] verdict in
             guard let self, isOpen else { return }
             guard verdict == .confirmed else { return dismiss(reason: RefusalVerifier.reason) }
+            // The client would take the refusal as final, although it may succeed after a new login.
+            guard !permissions.isLockedOut else { return dismiss(reason: "the login was revoked") }
             isVerifyingRefusal = false
             let mustRelease = exchange(&holdsForRefusal, with: false)
             flush()

@@ -82,6 +82,9 @@ extension GatewayHub {
         } catch {
             return reply(.empty)
         }
+        if let credential = forwarded.client.credential, !broker.isCurrent(credential, of: forwarded.client.user) {
+            return reply(.empty)
+        }
         let connection = ForwardedConnection(reply)
         let link = open(connection, forwarded.client, of: gateway, isForwarded: true)
         connection.onReplied = { [unowned self, unowned link] in self.close(link) }

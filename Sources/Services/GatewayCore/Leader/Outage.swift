@@ -6,7 +6,15 @@ package enum Outage: Sendable, CustomStringConvertible {
     case noLeader
     /// The node has a leader, but not yet the state that clients need.
     case catchingUp
+    /// The node's users, permissions and offsets may be wrong. This outage begins at once.
+    case diverged
 
     /// The reason as a clause about the node.
-    package var description: String { self == .noLeader ? "it has no leader" : "it has not caught up" }
+    package var description: String {
+        switch self {
+        case .noLeader: "it has no leader"
+        case .catchingUp: "it has not caught up"
+        case .diverged: "its state differs from that of the majority"
+        }
+    }
 }

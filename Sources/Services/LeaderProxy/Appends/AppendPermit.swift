@@ -19,6 +19,9 @@ struct AppendPermit {
 
     var quotaUsage: QuotaUsage? { payer.quotaUsage }
 
+    /// Nil if the payer has used no password or key.
+    var login: Login? { payer.client.credential.map { Login(user: payer.client.user, credential: $0) } }
+
     /// Error unless the grant allows the append now.
     var refusal: OperationError? { grant.refusal(.write, onTopic: topic).map(OperationError.refused) }
 

@@ -39,9 +39,13 @@ final class AppendReceiver: WriteTrackerDelegate {
         defer { sendReady() }
         while pipe.isOpen, server.isReady, !replica.isCongested, let message = pipe.first {
             switch message {
-            case .append(let id, let deadline, _) where !server.isInTime(for: deadline):
+            case .append(let id, let deadline, _, _) where !server.isInTime(for: deadline):
                 report(.notStored(.timedOut), id)
-            case .append(let id, _, let batch):
+            // The sender may be behind, and may not know that a key was changed.
+            case .append(let id, _, let logins, _)
+            where logins.contains(where: { !replica.broker.isCurrent($0.credential, of: $0.user) }):
+                report(.notStored(.refused(.notAllowed(.topic))), id)
+            case .append(let id, _, _, let batch):
                 if replica.leader?.mayWrite(batch.count, flow) == false { return }
                 append(batch, id)
             case .find(let id):

@@ -93,7 +93,11 @@ final class PartitionWriter {
         nextSequence += id.recordCount
         if nextSequence > Self.maximumSequence { self.producer = nil }
         let deadline = appends.reduce(Instant.distantFuture) { min($0, $1.deadline) }
-        return .append(id, deadline: deadline + clockOffset, payload: builder.finish())
+        var logins: [Login] = []
+        for append in appends {
+            if let login = append.permit.login, login != logins.last { logins.append(login) }
+        }
+        return .append(id, deadline: deadline + clockOffset, logins, payload: builder.finish())
     }
 
     /// Takes the appends for one batch from the queue. Only a single append may exceed `limit` bytes.

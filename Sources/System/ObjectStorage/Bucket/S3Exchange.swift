@@ -105,7 +105,8 @@ struct S3Exchange {
         guard answer.isSuccess, !rules.isEmpty else { return answer.errorCode == "NoSuchLifecycleConfiguration" }
         return rules.allSatisfy { rule in
             guard let status = rule.text(of: "Status") else { return false }
-            let (own, prefix) = (ByteString(settings.prefix), ByteString(rule.text(of: "Prefix") ?? ""))
+            let own = ByteString(settings.prefix)
+            let prefix = ByteString(rule.text(of: "Prefix") ?? "")
             return status != "Enabled" || !rule.hasEnd(of: "NoncurrentVersionExpiration")
                 || !own.hasPrefix(prefix) && !prefix.hasPrefix(own)
         }

@@ -92,6 +92,7 @@ struct RestoredQueueTests {
         let (broker, now) = (try rig.replica.broker, try rig.replica.clusterClock.agreedMilliseconds)
         let start = broker.partition(PartitionKey(topic: topic, partition: 0))?.logStartOffset
         let deletions = [30_000, 120_000].map { broker.retention(ofTopic: topic, at: now + $0).count }
-        #expect(start == 0 && deletions == [0, 1])
+        #expect(start == 0)
+        #expect(deletions == [0, 1])
     }
 }

@@ -44,6 +44,9 @@ struct LockoutTests {
         cluster.nodes.run(milliseconds: cutMilliseconds)
         cluster.setLinks(of: follower, up: true)
         cluster.nodes.run(milliseconds: 5_000)
+        // A spool would give its message up after a channel error.
+        let isRefused = try thief.replies().contains { if case .channelClose = $0.method { true } else { false } }
+        #expect(!isRefused)
         thief.disconnect()
         cluster.nodes.run(milliseconds: 1_000)
         return try admin.drain()

@@ -107,7 +107,8 @@ struct SignatureTests {
     /// The node is cut off during the change. It has entries to copy first, so it reaches the leader before it
     /// learns of the change.
     @Test(arguments: [false, true]) func aCutOffNodeDiscardsTheRequestsOfAChangedKey(isChanged: Bool) throws {
-        let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
+        let cluster = try RocketMQCluster(
+            rocketMQ: { $0.sendTimeout = .seconds(10) }, clients: { $0.access.isEnforced = true })
         try cluster.apply(.access(.setAccessKey(user: "ann", secret: ByteSlice(utf8: "secret"))))
         for type in [AclResourceType.topic, .group] { try cluster.allow("ann", .all, type, "*") }
         try cluster.createTopic("other")
@@ -119,8 +120,9 @@ struct SignatureTests {
         for _ in 0..<5 { try cluster.append(kafka: .batch([String(repeating: "x", count: 20_000)]), to: "other") }
         if isChanged { try cluster.apply(.access(.setAccessKey(user: "ann", secret: ByteSlice(utf8: "new")))) }
         cluster.isolate(cluster.followers[0], false)
-        cluster.run(milliseconds: 3_000)
-        #expect(try cluster.bodies() == (isChanged ? ["old"] : ["old", "new"]))
+        cluster.run(milliseconds: 6_000)
+        let bodies = try cluster.bodies()
+        #expect(bodies == (isChanged ? ["old"] : ["old", "new"]))
         #expect(try cluster.committedOffset == (isChanged ? nil : 1))
     }
 

@@ -10,7 +10,8 @@ struct ClockCheck {
 
     /// Command that confirms the timestamps; nil if they are confirmed already, or cannot be confirmed yet.
     func command(_ replica: Replica) -> Command? {
-        guard !isProposing, replica.broker.unconfirmedSince != nil,
+        // After a restore, nothing ages until the first confirmation, even if no client writes.
+        guard !isProposing, replica.broker.unconfirmedSince != nil || replica.broker.backups.restoredAt == .max,
             replica.clusterClock.uncertaintyMilliseconds < ClusterClock.tolerance.wholeMilliseconds
         else { return nil }
         return .clock(.confirm(replica.clusterClock.plausibleMilliseconds.upperBound))
