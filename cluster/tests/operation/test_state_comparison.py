@@ -46,7 +46,7 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster, sc
     odd.start()
     healthy.start()
     wait_until(lambda: healthy.ready() and cluster.leader() is healthy, 60, "a leader with the right state")
-    assert not odd.ready() and [one["node"] for one in alarms(odd)] == [odd.number]
+    assert b"its state differs" in odd.get("/health/ready")[1]
     odd.stop()
     assert "state differed" in holdfast(cluster, "recover", "--data", odd.data, "--salvage", "--to", scratch / "new")
     odd.start()
