@@ -50,11 +50,11 @@ def test_safe_applications_cause_no_finding_and_no_alarm(new_cluster, scratch):
         def is_finished():
             for output, process in processes:
                 assert process.poll() is None, output.with_suffix(".log").read_text()
+            # The applications must really cause the drops that do not count.
+            reasons = ("unroutable", "rejected", "expired")
+            has_dropped = all(metric(api.node, f'holdfast_queues_drops_total{{reason="{one}"}}') for one in reasons)
             assert api("/doctor", ignore="no-backup")["findings"] == []
             assert api("/overview")["alarms"] == []
-            return all(len(output.read_text().splitlines()) >= JOBS for output in outputs.values())
+            return has_dropped and all(len(output.read_text().splitlines()) >= JOBS for output in outputs.values())
 
-        wait_until(is_finished, SECONDS, f"{JOBS} jobs of each application")
-    # The applications have really caused the drops that must not count.
-    for reason in ("unroutable", "rejected", "expired"):
-        assert metric(api.node, f'holdfast_queues_drops_total{{reason="{reason}"}}') > 0
+        wait_until(is_finished, SECONDS, f"{JOBS} jobs of each application, and each kind of drop")

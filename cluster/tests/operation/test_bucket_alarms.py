@@ -82,9 +82,13 @@ def test_a_versioned_bucket_is_a_notice_until_it_has_the_rule_of_the_handbook(ne
         # The first of these checks has begun after the change, and has ended before the second.
         earlier = checks()
         wait_until(lambda: checks() >= earlier + 2, 60, "the check of the bucket")
-        overview = api("/overview")
-        assert ("bucket-keeps-versions" in [notice["code"] for notice in overview["notices"]]) == is_raised
-        assert "bucket-fails" not in codes(overview)
+
+        def is_expected():
+            overview = api("/overview")
+            assert "bucket-fails" not in codes(overview)
+            return ("bucket-keeps-versions" in [notice["code"] for notice in overview["notices"]]) == is_raised
+
+        wait_until(is_expected, 60, "the notice" if is_raised else "the end of the notice")
 
     def set_rule(prefix):
         rules = {"Rules": [{**rule, "Filter": {"Prefix": prefix}}]}
