@@ -39,7 +39,7 @@ extension Command {
 
             Pass the node's --config for its cluster key, its segment-bytes and its bucket. The command then reports
             whether the node or the continuous backup is newer. If the bucket is unreachable, it prints a warning and
-            continues. If the admin ports use TLS, start --admin with https://, and give a private CA in --tls-ca.
+            continues. If the admin ports use TLS, start --admin with https://, and name a private CA, too.
 
             Damaged records are listed, and are dropped only with --give-up-damaged. This also recovers a single-node
             cluster that cannot start because of damage.

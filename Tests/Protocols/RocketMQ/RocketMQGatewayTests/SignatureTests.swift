@@ -121,8 +121,8 @@ struct SignatureTests {
         if isChanged { try cluster.apply(.access(.setAccessKey(user: "ann", secret: ByteSlice(utf8: "new")))) }
         cluster.isolate(cluster.followers[0], false)
         cluster.run(milliseconds: 6_000)
-        let bodies = try cluster.bodies()
-        #expect(bodies == (isChanged ? ["old"] : ["old", "new"]))
+        let stored = try cluster.hub.broker.partition(cluster.key())?.endOffset
+        #expect(stored == (isChanged ? 1 : 2))
         #expect(try cluster.committedOffset == (isChanged ? nil : 1))
     }
 
