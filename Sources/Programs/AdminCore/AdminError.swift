@@ -36,7 +36,8 @@ package struct AdminError: Error {
     package static let outcomeUnknown = AdminError(
         503, "outcome-unknown", "leadership was lost before the change was committed; it may take effect later")
 
-    package static let notReady = AdminError(503, "not-ready", "the leader is new and not ready yet; try again")
+    package static let notReady = AdminError(
+        503, "not-ready", "the leader is not ready yet; try again, and see 'holdfast status' if this lasts")
 
     package static let unverifiedRefusal = AdminError(
         503, "not-ready", "this node would refuse the request, but may not know the newest users and permissions")

@@ -1,15 +1,18 @@
 """Nodes compare their states, and name the one that differs."""
 
+import re
 import socket
 
 import pytest
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.backups import SEGMENTS, SMALL, read, write
 from holdfast_cluster.testing.clusters import leader_and_followers, metric
-from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.commands import command, holdfast
 from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
 from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 
 def alarms(node):
@@ -54,3 +57,46 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster, sc
 
     cluster.reseed(odd)
     wait_until(lambda: has_agreed(odd) and not alarms(healthy), 30, "equal states")
+
+
+@pytest.mark.slow(seconds=40)
+@pytest.mark.parametrize("way_out", ["start", "recover"])
+def test_a_diverged_state_is_not_served_even_if_no_other_is_left(new_cluster, way_out):
+    cluster = new_cluster(serve_options=(*SMALL["serve_options"], *FREQUENT_SNAPSHOTS))
+    odd = leader_and_followers(cluster)[1]
+    make_state_differ(cluster, odd)
+    wait_until(lambda: f"Node {odd.number} has a different state" in odd.log.read_text(), 60, "the verdict")
+    leader = cluster.wait_ready(nodes=[node for node in cluster.nodes if node is not odd])
+    behind = next(node for node in cluster.nodes if node not in (odd, leader))
+    missed = behind.status()["last"]
+    behind.stop()
+
+    def has_deleted_missed_entries():
+        command(cluster, "topic", "create", "ballast")
+        holdfast(cluster, "produce", "ballast", "--bootstrap", cluster.bootstrap, given=("x" * 100_000 + "\n") * 50)
+        command(cluster, "topic", "delete", "ballast", "--yes")
+        return odd.status()["first"] > missed + 1
+
+    command(cluster, "topic", "delete", "state-differs", "--yes")
+    wait_until(has_deleted_missed_entries, 120, "a log that the stopped node cannot follow")
+    create_topic([leader.kafka_port], "t", 1)
+    values = write(cluster, 5)
+    leader.kill()
+    behind.start()
+
+    wait_until(lambda: odd.status()["role"] == "leader", 60, "the election of the only complete log")
+    assert "run 'holdfast recover' on node" in alarms(odd)[0]["advice"]
+    wait_until(lambda: re.search(r"is (1[2-9]|[2-9]\d) s behind", str(Api(odd)("/overview"))), 60, "a long outage")
+    assert "commits-stalled" not in str(Api(odd)("/overview")), "the disks are not to blame"
+    assert not odd.ready() and not behind.ready()
+
+    if way_out == "start":
+        leader.start()
+        cluster.wait_ready(nodes=[leader, behind])
+    else:
+        behind.stop()
+        odd.stop()
+        holdfast(cluster, "recover", "--data", odd.data, "--admin", cluster.admin, *SEGMENTS, "--accept-loss")
+        odd.start()
+        cluster.wait_ready(nodes=[odd])
+    assert read(cluster) == values

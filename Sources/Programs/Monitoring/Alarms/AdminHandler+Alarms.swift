@@ -28,7 +28,8 @@ extension AdminHandler {
         let sources: [[Alarm]] = [
             stateAlarms,
             intakeAlarms,
-            Alarm.ofCommits(wait: replica.commitWait),
+            // A leader that has diverged commits nothing on purpose. The alarm about its state says why.
+            replica.hasDiverged ? [] : Alarm.ofCommits(wait: replica.commitWait),
             copyAlarms,
             followerAlarms,
             Alarm.ofClocks(uncertainty: .milliseconds(replica.clusterClock.uncertaintyMilliseconds)),

@@ -24,9 +24,9 @@ extension StateDifference {
 
     private static func alarm(about node: NodeID, isNeeded: Bool) -> Alarm {
         let keep =
-            "Keep its data, because the other running nodes may lack its entries. Start the nodes that are down. If "
-            + "they are lost and no leader is elected, 'holdfast recover' on node \(node) keeps its messages, but also "
-            + "its state."
+            "Keep its data, because the other running nodes may lack its entries. It passes on entries, but never its "
+            + "state. Start the nodes that are down. If they are lost and no node becomes ready, stop the others and "
+            + "run 'holdfast recover' on node \(node). That keeps its messages, but also its state."
         return Alarm(
             code: .statesDiffer, level: .red, node: node,
             text: "Node \(node) has a different state from the majority after the same log entry. "
