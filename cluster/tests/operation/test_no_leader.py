@@ -102,6 +102,9 @@ def test_a_node_that_is_behind_does_not_refuse_a_search_in_a_new_queue(new_clust
 def test_transfers_and_a_rolling_restart_close_no_port(new_cluster):
     cluster = new_cluster(serve_options=(ELECTION,))
     connections = {node: Connection(node.kafka_port, seconds=SECONDS) for node in cluster.nodes}
+    # A node closes a connection that has sent no request after ten seconds.
+    for connection in connections.values():
+        connection.metadata([])
     for _ in range(20):
         _, heir, _ = leader_and_followers(cluster)
         cluster.change("transfer", "--to", heir.number)

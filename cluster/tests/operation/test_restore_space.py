@@ -110,7 +110,8 @@ def test_a_backlog_may_fill_most_of_the_disk(request, start, disk, scratch, sour
     bucket = request.getfixturevalue("bucket") if source == "bucket" else None
     cluster = start(*(bucket.serve_options if bucket else ()))
     values = write(cluster, 6 * DISK_MIB, 100_000)
-    segments = len(list(disk.rglob("*.log")))
+    # Ten values fill a segment. The node may have fewer files, because a segment grows while no spare file is ready.
+    segments = len(values) // 10 + 1
     if bucket:
         await_upload(cluster)
     else:
