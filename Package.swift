@@ -60,7 +60,8 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Definitions", dependencies: ["Monitoring"]),
         .target(name: "Server", dependencies: ["ManagementAPI"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient"]),
-        .target(name: "CLICore", dependencies: ["SystemIO", "HoldfastClient", "Reports"]),
+        .target(name: "KafkaImport", dependencies: ["HoldfastClient"]),
+        .target(name: "CLICore", dependencies: ["SystemIO", "KafkaImport", "NamePatterns", "Reports"]),
         .target(name: "CLI", dependencies: ["Spool", "CLICore", "CVersion"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
     ],
@@ -88,7 +89,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(
             name: "Simulator",
             dependencies: ["Backup", "Bootstrap", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "SimulatedIO"]),
-        .target(name: "SpoolSimulator", dependencies: ["Spool", "Simulator"]),
+        .target(name: "SpoolSimulator", dependencies: ["Spool", "KafkaImport", "Simulator"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["CLICore", "SpoolSimulator"]),
     ],
     "": [
@@ -169,7 +170,7 @@ let alwaysOptimised = ["Bytes", "NamePatterns", "Records", "SimulatedIO", "TidyT
 // These modules are not on the path of a message.
 let optimisedForSize = [
     "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
-    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports", "Backup", "Bootstrap",
+    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports", "Backup", "Bootstrap", "KafkaImport",
 ]
 
 for target in package.targets where target.type != .system {

@@ -115,14 +115,14 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
 
 extension KafkaErrorCode {
     /// Throws unless this code means success.
-    func check(_ subject: @autoclosure () -> String, _ message: String? = nil) throws(HoldfastError) {
+    package func check(_ subject: @autoclosure () -> String, _ message: String? = nil) throws(HoldfastError) {
         if isError { throw HoldfastError(kafka: self, subject(), message) }
     }
 }
 
 extension Optional {
     /// Unwraps a part of a response that the broker must send.
-    func required(_ subject: String) throws(HoldfastError) -> Wrapped {
+    package func required(_ subject: String) throws(HoldfastError) -> Wrapped {
         guard let self else { throw .malformed("no outcome for \(subject)") }
         return self
     }

@@ -97,8 +97,12 @@ enum Layers {
         "Simulator": cores.union(codecs).union(gateways).union(services).union(["Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
             "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
+            "KafkaImport",
         ]),
-        "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Reports", "Bytes"]),
+        "KafkaImport": ["Bytes", "Records", "KafkaWire", "HoldfastClient"],
+        "CLICore": codecs.union([
+            "Digests", "HoldfastClient", "KafkaImport", "NamePatterns", "SystemIO", "Records", "Reports", "Bytes",
+        ]),
         "CLI": cores.union(codecs).union([
             "CLICore", "Compression", "Configuration", "AdminAPI", "Server", "Spool", "SystemIO", "HoldfastClient",
             "ObjectStorage", "Reports", "CVersion",

@@ -25,6 +25,14 @@ package enum RecordBatch {
         if header.recordCount < 1 || header.lastOffsetDelta != header.recordCount - 1 {
             throw .badRecordCount(header.recordCount, lastOffsetDelta: header.lastOffsetDelta)
         }
+        try validateContents(header)
+        let computed = checksum(of: slice, header)
+        if computed != header.crc { throw .badChecksum(stored: header.crc, computed: computed) }
+        return header
+    }
+
+    /// Checks the codec, the flags, the producer and the size of the records.
+    static func validateContents(_ header: RecordBatchHeader) throws(RecordError) {
         guard let codec = header.codec else { throw .unknownCodec(UInt8(truncatingIfNeeded: header.attributes & 7)) }
         if header.isControl { throw .controlBatch }
         if header.hasProducer && (header.producerEpoch < 0 || header.baseSequence < 0) {
@@ -34,9 +42,6 @@ package enum RecordBatch {
         if codec == .none && Int(header.recordCount) > bodyBytes / minimumRecordSize {
             throw .tooManyRecords(recordCount: header.recordCount, bodyBytes: bodyBytes)
         }
-        let computed = checksum(of: slice, header)
-        if computed != header.crc { throw .badChecksum(stored: header.crc, computed: computed) }
-        return header
     }
 
     /// Checks a stored batch. Compaction may have removed some or all of its records.

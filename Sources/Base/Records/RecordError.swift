@@ -14,6 +14,9 @@ package enum RecordError: Error, Equatable, Sendable {
     /// Control batches (transaction markers) are written by brokers, never by clients.
     case controlBatch
     case badProducer(epoch: Int16, sequence: Int32)
+    case importedWithProducer
+    /// An imported batch begins before the end of its predecessor, or too far after the beginning of its append.
+    case misplaced(baseOffset: Int64)
     case trailing(Int)
     case compressed(CompressionCodec)
     case malformedRecord(index: Int, DecodeError)
@@ -32,6 +35,8 @@ extension RecordError: CustomStringConvertible {
         case .unknownCodec(let codec): "unknown compression codec \(codec)"
         case .controlBatch: "clients must not send control batches"
         case .badProducer(let epoch, let sequence): "producer epoch \(epoch) and sequence \(sequence) must both be >= 0"
+        case .importedWithProducer: "an imported batch must have no producer and no transaction"
+        case .misplaced(let offset): "the imported batch at offset \(offset) does not follow the previous one"
         case .trailing(let count): "\(count) unexpected bytes after the record batch"
         case .compressed(let codec): "records must be decompressed first (\(codec))"
         case .malformedRecord(let index, let reason): "record \(index) is malformed: \(reason)"

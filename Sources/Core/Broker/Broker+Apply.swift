@@ -74,6 +74,10 @@ extension BrokerState {
         switch command {
         case .topics(.addPartitions(let topic, _)):
             return directory.slot(topic).map { directory.topics[$0].settings.isFIFO } == true ? .topicIsFIFO : nil
+        case .topics(.configure(let topic, let changes, _)): return directory.importRefusal(of: changes, in: topic)
+        // The marker of the transaction would take the offset of an imported record.
+        case .transactions(.add(_, _, let partitions, _)):
+            return partitions.contains { directory.isImporting($0.topic) } ? .topicIsImporting : nil
         case .topics(.delete(let topic)): return subscriptions.hasRedriven(inTopic: topic) ? .recordsAreRedriven : nil
         case .records(.delete(let key, let offset)), .records(.expire(let key, let offset)):
             return subscriptions.hasRedriven(in: key, before: offset) ? .recordsAreRedriven : nil

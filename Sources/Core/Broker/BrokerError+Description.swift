@@ -8,8 +8,7 @@ extension BrokerError: CustomStringConvertible {
         case .unknownPartition: "there is no such partition"
         case .topicExists(let name): "topic '\(name)' already exists"
         case .invalidTopicName(let name, let fault): "topic name '\(name)' is not allowed: \(fault)"
-        case .topicNameCollision(let name, let existing):
-            "topic name '\(name)' differs from '\(existing)' only in '.' and '_'"
+        case .topicNameCollision(let new, let old): "topic name '\(new)' differs from '\(old)' only in '.' and '_'"
         case .invalidTopicID: "the topic id is reserved or belongs to another topic"
         case .invalidPartitionCount(let count, let limit): "\(count) partitions: a topic may have 1 to \(limit)"
         case .partitionCountNotLarger(let current, let requested):
@@ -52,6 +51,8 @@ extension BrokerError: CustomStringConvertible {
         case .topicIsFIFO:
             "more partitions would break the order of this FIFO topic; stop its producers, let its consumers finish, "
                 + "and set holdfast.message.type=normal while you add partitions"
+        case .topicIsImporting: "the topic is being imported, and is read-only until 'holdfast import kafka --finish'"
+        case .topicIsNotImporting: "the topic is not being imported"
         case .recordsAreRedriven:
             "a group has not finished messages that a redrive has returned to it; let it finish, or lower "
                 + "retention.ms, which makes them dead letters again"

@@ -60,6 +60,10 @@ package enum BrokerError: Error, Equatable, Sendable {
     case topicIsQueue
     /// A FIFO topic gets no more partitions. Its message groups would move, and new messages could overtake old ones.
     case topicIsFIFO
+    /// The topic is being imported, so it accepts no other records.
+    case topicIsImporting
+    /// Imported records are refused, because the topic is not being imported.
+    case topicIsNotImporting
     /// The records include the only copy of a message that a redrive has returned to a group.
     case recordsAreRedriven
     /// The queue has reached its length limit, and refuses new messages. The client should try again.

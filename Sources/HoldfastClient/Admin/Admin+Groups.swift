@@ -187,7 +187,7 @@ extension Admin {
 
 extension KafkaClient {
     /// Makes one attempt to find all coordinators and to ask each. After a failure, the groups may have moved.
-    fileprivate func listGroups(_ loop: RetryLoop, _ done: @escaping Completion<[GroupListing]>) {
+    package func listGroups(_ loop: RetryLoop, _ done: @escaping Completion<[GroupListing]>) {
         var groups: [ByteString: GroupListing] = [:]
         func send<Response: KafkaResponseBody>(
             _ request: some KafkaRequestBody, to target: Target, failures: Int = 0,

@@ -76,7 +76,7 @@ public struct TopicPartition: Hashable, Comparable, Sendable {
 }
 
 extension GroupDescription.Member {
-    init(_ member: DescribeGroupsResponse.Member) {
+    package init(_ member: DescribeGroupsResponse.Member) {
         id = member.memberId.description
         instance = member.groupInstanceId?.description
         client = member.clientId.description
@@ -84,7 +84,7 @@ extension GroupDescription.Member {
         partitions = Self.partitions(of: member.memberAssignment)
     }
 
-    init(_ member: ConsumerGroupDescribeResponse.Member) {
+    package init(_ member: ConsumerGroupDescribeResponse.Member) {
         id = member.memberId.description
         instance = member.instanceId?.description
         client = member.clientId.description

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 
 /// Brokers, controller and topics of the cluster, from the metadata responses so far.
-struct ClusterMetadata {
+package struct ClusterMetadata {
     struct Partition {
         /// Broker id; nil while there is no leader.
         var leader: Int32?
@@ -18,12 +18,12 @@ struct ClusterMetadata {
         var partitions: [Partition]
     }
 
-    private(set) var controller: Int32?
-    private(set) var brokers: [Int32: BrokerAddress] = [:]
+    package private(set) var controller: Int32?
+    package private(set) var brokers: [Int32: BrokerAddress] = [:]
     private(set) var topics: [String: Topic] = [:]
 
     /// Stores a response, and then throws the first error in it. A missing topic is retriable unless `isLastAttempt`.
-    mutating func update(_ response: MetadataResponse, isLastAttempt: Bool) throws(HoldfastError) {
+    package mutating func update(_ response: MetadataResponse, isLastAttempt: Bool) throws(HoldfastError) {
         if response.errorCode.isError { throw .temporary("metadata: \(response.errorCode)") }
         if !response.brokers.isEmpty { brokers = [:] }
         for broker in response.brokers { add(broker.nodeId, broker.host.description, broker.port) }
@@ -91,7 +91,7 @@ struct ClusterMetadata {
         return true
     }
 
-    func leader(of topic: String, _ partition: Int32) -> Int32? {
+    package func leader(of topic: String, _ partition: Int32) -> Int32? {
         guard let known = topics[topic], known.partitions.indices.contains(Int(partition)) else { return nil }
         return known.partitions[Int(partition)].leader
     }
@@ -100,5 +100,5 @@ struct ClusterMetadata {
 extension ByteString {
     /// Whether a topic can have this name from a response. The client ignores other names: it keeps topics as `String`,
     /// which needs quadratic time to compare a long run of accents.
-    var isPossibleTopic: Bool { count <= NameKind.resource.maximumBytes && allSatisfy { $0 < 0x80 } }
+    package var isPossibleTopic: Bool { count <= NameKind.resource.maximumBytes && allSatisfy { $0 < 0x80 } }
 }

@@ -18,7 +18,7 @@ package final class KafkaClient: @unchecked Sendable {
     /// Number of attempts before an unknown topic counts as missing. A new topic reaches some brokers a little later.
     static let unknownTopicAttempts = 8
 
-    let engine: ClientEngine
+    package let engine: ClientEngine
     private var connections: [BrokerConnection] = []
     /// Coordinator that was last looked up.
     private var coordinator: (target: Target, node: Int32)?
@@ -212,6 +212,6 @@ package final class KafkaClient: @unchecked Sendable {
 }
 
 extension HoldfastError {
-    static let noLeader = temporary(
+    package static let noLeader = temporary(
         "no leader is known; more than half of the nodes must be running and able to reach each other")
 }

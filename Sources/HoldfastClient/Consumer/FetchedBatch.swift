@@ -20,34 +20,10 @@ package struct FetchedBatch: Sendable {
     static func split(
         _ result: FetchResponse.Partition, of claim: PartitionClaim, wanted: Range<Int64>, into batches: inout [Self]
     ) throws(RecordError) {
-        guard case .inline(let bytes) = result.records, !bytes.isEmpty else { return }
-        // A few bytes must not keep a whole receive buffer.
-        var rest = bytes.count < 4096 ? bytes.detached() : bytes
-        var upcoming = (result.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
-        var aborting = Set<Int64>()
+        if wanted.isEmpty { return }
         var position = wanted.lowerBound
-        while position < wanted.upperBound {
-            let header: RecordBatchHeader
-            do { header = try RecordBatch.framedHeader(rest) } catch {
-                // Brokers cut the last batch at the size limit.
-                if case .truncated = error { return }
-                throw error
-            }
-            let stored = rest.slice(0, header.totalLength)
-            rest = rest.dropFirst(stored.count)
-            try RecordBatch.validateStored(stored)
-            guard header.lastOffset >= header.baseOffset, header.lastOffset < .max else {
-                throw .badRecordCount(header.recordCount, lastOffsetDelta: header.lastOffsetDelta)
-            }
-            while upcoming.last?.firstOffset ?? .max <= header.lastOffset {
-                aborting.insert(upcoming.removeLast().producerId)
-            }
-            if header.isControl, try RecordBatch.markerCommits(stored) == false { aborting.remove(header.producerId) }
-            guard header.lastOffset >= position else { continue }
+        try result.forEachBatch(from: position) { stored, header, isHidden in
             let next = min(header.lastOffset + 1, wanted.upperBound)
-            let isHidden =
-                header.isControl || header.recordCount == 0
-                || header.isTransactional && aborting.contains(header.producerId)
             if isHidden, let last = batches.indices.last {
                 batches[last].offsets = batches[last].offsets.lowerBound..<next
                 batches[last].cost += stored.count
@@ -58,6 +34,7 @@ package struct FetchedBatch: Sendable {
                         offsets: position..<next, cost: stored.count + MemoryLayout<Self>.stride))
             }
             position = next
+            return position < wanted.upperBound
         }
     }
 

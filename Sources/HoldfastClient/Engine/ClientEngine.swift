@@ -22,8 +22,8 @@ package final class ClientEngine: @unchecked Sendable {
     let bootstrap: [BrokerAddress]
     let amqp: [BrokerAddress]
     let requestTimeout: Duration
-    let operationTimeout: Duration
-    var metadata = ClusterMetadata()
+    package let operationTimeout: Duration
+    package var metadata = ClusterMetadata()
     /// Time at which this client has last created a topic or added partitions.
     var lastCreation: Instant?
     /// Id that the brokers must have; nil before the first connection.
@@ -73,7 +73,7 @@ package final class ClientEngine: @unchecked Sendable {
     }
 
     /// Timeout for a request's field, in milliseconds. The broker answers before the client gives up.
-    var brokerTimeout: Int32 { Int32(clamping: max((requestTimeout * 3 / 4).wholeMilliseconds, 1)) }
+    package var brokerTimeout: Int32 { Int32(clamping: max((requestTimeout * 3 / 4).wholeMilliseconds, 1)) }
 
     // MARK: Time
 
@@ -100,7 +100,7 @@ package final class ClientEngine: @unchecked Sendable {
     }
 
     /// Exponential backoff before a retry, with random jitter so that clients do not all retry at the same time.
-    func backoff(after failures: Int) -> Duration {
+    package func backoff(after failures: Int) -> Duration {
         backoff(Backoff(initial: settings.backoff, maximum: settings.maximumBackoff), after: failures)
     }
 

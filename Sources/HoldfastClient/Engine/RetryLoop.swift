@@ -85,7 +85,7 @@ package final class RetryLoop {
 
 extension Result where Failure == HoldfastError {
     /// Calls `next` with the value. An error, also one that `next` throws, goes to `completion`.
-    func then<Value>(_ completion: Completion<Value>, _ next: (Success) throws -> Void) {
+    package func then<Value>(_ completion: Completion<Value>, _ next: (Success) throws -> Void) {
         do {
             try next(get())
         } catch {

@@ -94,7 +94,11 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     }
 
     package func open(to address: BrokerAddress, handler: any StreamHandler) -> SocketStream {
-        let stream = SocketStream(address, handler, makeTLSSession(address))
+        open(to: address, handler: handler, tls: makeTLSSession(address))
+    }
+
+    func open(to address: BrokerAddress, handler: any StreamHandler, tls: (any ClientTLSSession)?) -> SocketStream {
+        let stream = SocketStream(address, handler, tls)
         streams.append(stream)
         if case .success(let found) = Self.resolve(address, isNumeric: true) {
             stream.connect(to: found)

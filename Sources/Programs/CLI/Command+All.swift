@@ -21,7 +21,8 @@ extension CommandLineTool {
         title: "Holdfast \(Version.text): a message broker that keeps every acknowledged message.",
         commands: Command.all,
         sections: [
-            "Messages": "produce consume publish find trace outcome bench", "Topics": "topic group half transaction",
+            "Messages": "produce consume publish find trace outcome bench import",
+            "Topics": "topic group half transaction",
             "Queues": "queue exchange vhost policy definitions", "Clients": "connection channel quota",
             "Access": "token new-key user acl permission", "Cluster": "status health doctor limits alarm cluster",
             "Nodes": "dev format serve spool", "Backups": "backup verify restore restore-topic recover skip-entry",

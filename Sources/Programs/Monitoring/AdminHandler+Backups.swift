@@ -46,7 +46,18 @@ extension AdminHandler {
         return [held] + unfinished
     }
 
+    var importNotices: [Alarm] {
+        guard case let count = broker.importingTopicCount, count > 0 else { return [] }
+        let topics = count == 1 ? "1 topic is" : "\(count) topics are"
+        return [
+            Alarm(
+                code: .importUnfinished, text: "\(topics) being imported, and read-only until the cutover.",
+                advice: "Keep 'holdfast import kafka' running, and then run it with --finish or --abandon.")
+        ]
+    }
+
     func addBackupMetrics(to page: inout MetricsPage) {
+        page.gauge("holdfast_topics_importing", "topics that are being imported", broker.importingTopicCount)
         let isContinuous = replica.continuousBackup != nil
         page.gauge(
             "holdfast_backup_age_seconds",

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastRecords
 
 /// The permissions that each command needs. `Proposer.submit` asks this table at the moment at which it proposes.
 extension Permissions {
@@ -32,17 +33,34 @@ extension Permissions {
 
     private func require(_ command: TopicCommand) throws(BrokerError) {
         switch command {
-        case .create(let name, _, _, _, _): if !allowCreating(topic: name) { try require(.create, .topic, name) }
+        case .create(let name, _, _, let configs, _):
+            if !allowCreating(topic: name) { try require(.create, .topic, name) }
+            let mark = configs.first { $0.name == ImportMark.settingName }?.value
+            try require(changingImportMark: nil, to: mark)
         case .delete(let topic): try require(.delete, topic: topic)
         case .addPartitions(let topic, _): try require(.alter, topic: topic)
         case .configure(let topic, let changes, let replacesAll):
             try require(.alterConfigs, topic: topic)
+            for change in changes where change.name == ImportMark.settingName {
+                let old = broker.topic(number: topic)?.overrides.first { $0.name == change.name }
+                try require(changingImportMark: old?.value, to: change.value)
+            }
             guard let name = broker.name(ofTopic: topic), deny(.delete, .topic, name) else { return }
             if broker.removesMore(fromTopic: topic, after: changes, replacesAll: replacesAll) {
                 try require(.delete, .topic, name)
             }
         case .addSources: throw .notAllowed(.cluster)
         }
+    }
+
+    /// Whether the client may not begin, fill or end an import. If so, this counts and logs a refusal. An import skips
+    /// the checks for producers, so it needs the permission that Kafka's brokers have for replication.
+    package var mustRefuseImport: Bool { mustRefuse(.clusterAction, .cluster, AclResource.clusterName) }
+
+    /// Only a mark of a running import is protected. Tools that manage topics copy and delete the other values.
+    private func require(changingImportMark old: ByteString?, to new: ByteString?) throws(BrokerError) {
+        let isRunning = [old, new].contains { $0.flatMap(ImportMark.init)?.isFinished == false }
+        if old != new, isRunning, mustRefuseImport { throw .notAllowed(.cluster) }
     }
 
     private func require(_ command: TransactionCommand) throws(BrokerError) {

@@ -17,6 +17,7 @@ extension OperationError: BinaryCodable {
             .concurrentTransactions, .transactionTooLarge, .duplicateSequence, .unknownGroup,
             .groupNotEmpty, .offsetsExhausted, .topicIsQueue, .queueFull, .unknownExchange, .exchangeInUse, .entryFull,
             .staleReplacement, .originalInTransaction, .virtualHostDeleted, .topicIsFIFO, .recordsAreRedriven,
+            .topicIsImporting, .topicIsNotImporting,
         ].map(OperationError.refused)
 
     private var parts: Parts {

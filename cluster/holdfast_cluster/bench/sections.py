@@ -40,6 +40,7 @@ from holdfast_cluster.bench.delayed import measure_delayed, report_delayed
 from holdfast_cluster.bench.end_to_end import PLACES, RATES, measure_end_to_end, report_end_to_end
 from holdfast_cluster.bench.fan_out import measure_fan_out, report_fan_out
 from holdfast_cluster.bench.fetch_sessions import measure_fetch_sessions, report_fetch_sessions
+from holdfast_cluster.bench.importing import measure_import, report_import
 from holdfast_cluster.bench.leader_cost import (
     measure_connections,
     measure_instructions,
@@ -293,6 +294,12 @@ SECTIONS = {
         report_dedup,
         "rates with and without deduplication by message id, in all three protocols; memory of a million ids",
         lambda arguments: stored(one_run(arguments, 0.35)),
+    ),
+    "import": Section(
+        measure_import,
+        report_import,
+        "rate and memory of `holdfast import kafka` beside a plain producer; the cutover of 1,000 partitions",
+        lambda arguments: stored(one_run(arguments, 1.1), nodes=4),
     ),
     "dev": Section(
         measure_dev,

@@ -20,12 +20,7 @@ extension Admission {
         let base = pending[pendingIndex].isCurrent ? pending[pendingIndex].endOffset : brokerEnd
         // Offsets must not overflow. A batch has at least 61 bytes and at most 2^31 records: fewer than 2^26 per byte.
         if base > Int64.max - (Int64(field.count) << 26) { return .rejected(.offsetsExhausted) }
-        recentIndex = pendingIndex
-        pending[pendingIndex].isCurrent = true
-        pending[pendingIndex].endOffset = base
-        if openPartitions.isEmpty { openBytes = ProduceTable.headerSize }
-        if pending[pendingIndex].open.isEmpty { openPartitions.append(pendingIndex) }
-        if !settings.usesAsyncFlush { isOpenRelaxed = false }
+        open(pendingIndex, at: base, isRelaxed: settings.usesAsyncFlush)
         let bytes = filtered?.batches[0].bytesWithoutDuplicates ?? field.slice(0, first.totalLength)
         append(bytes, header: first, from: producer, to: pendingIndex, settings: settings)
         var position = first.totalLength
@@ -61,10 +56,24 @@ extension Admission {
             flags: settings.usesLogAppendTime ? ProduceItem.logAppendTimeFlag : 0,
             headerChecksum: RecordBatch.headerChecksum(of: batch))
         if header.hasProducer { recordProducer(header, producer: producer, in: &item, pendingIndex: pendingIndex) }
+        add(item, batch, to: pendingIndex)
+    }
+
+    /// Prepares the open entry for batches of a partition, which begin at `offset`.
+    mutating func open(_ pendingIndex: Int, at offset: Int64, isRelaxed: Bool) {
+        recentIndex = pendingIndex
+        pending[pendingIndex].isCurrent = true
+        pending[pendingIndex].endOffset = offset
+        if openPartitions.isEmpty { openBytes = ProduceTable.headerSize }
+        if pending[pendingIndex].open.isEmpty { openPartitions.append(pendingIndex) }
+        if !isRelaxed { isOpenRelaxed = false }
+    }
+
+    mutating func add(_ item: ProduceItem, _ batch: ByteSlice, to pendingIndex: Int) {
         let isRow = pending[pendingIndex].open.append(item, batch)
         openBytes += batch.count + (isRow ? ProduceItem.encodedSize : 0)
         openBatches += 1
-        pending[pendingIndex].endOffset = base + Int64(header.recordCount)
+        pending[pendingIndex].endOffset = item.baseOffset + Int64(item.recordCount)
     }
 
     private mutating func recordProducer(

@@ -83,6 +83,7 @@ package struct Admission: Sendable {
         }
         if openBytes > Self.maximumEntryBytes - batches.count { return .rejected(.entryFull) }
         let settings = broker.directory.topics[slot].settings
+        if settings.isImporting { return .rejected(.topicIsImporting) }
         let first: RecordBatchHeader
         let following: [RecordBatchHeader]
         do {

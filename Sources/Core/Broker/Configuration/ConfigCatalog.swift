@@ -67,6 +67,12 @@ package enum ConfigCatalog {
                 time.
                 """),
         ConfigDefinition(
+            name: ImportMark.settingName, type: .string, defaultValue: "", rule: .shortText, level: .first,
+            documentation: """
+                Source and state of an imported topic, set by 'holdfast import kafka'. While it begins with \
+                'copying', the topic is read-only. Changing it requires ClusterAction on the cluster.
+                """),
+        ConfigDefinition(
             name: SubscriptionSettings.messageTypeName, type: .string, defaultValue: "normal",
             rule: .oneOf(["normal", "fifo"]), level: .first,
             documentation: """

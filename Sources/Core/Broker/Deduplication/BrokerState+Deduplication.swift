@@ -87,7 +87,7 @@ extension BrokerState {
             guard let slot = directory.slot(group.key.topic), case let partition = Int(group.key.partition),
                 partition < directory.topics[slot].partitions.count
             else { continue }
-            directory.topics[slot].partitions[partition].hasRemovedDuplicates = true
+            directory.topics[slot].partitions[partition].hasEmptyBatches = true
         }
         for group in stored where !group.gaps.isEmpty {
             guard let slot = directory.slot(group.key.topic),

@@ -13,11 +13,12 @@ extension Broker {
     ///
     /// Records from the first open transaction on are always kept, and so are those that the topic keeps for a group.
     /// So are the retries that a group has not finished: a redrive may have deleted their dead letters. Only a limit
-    /// that is set on the retry topic itself deletes those.
+    /// that is set on the retry topic itself deletes those. During an import, the source decides what is deleted.
     package func retention(
         ofTopic number: UInt32, partitions: Range<Int> = 0..<Int.max, at time: Int64?
     ) -> [Command] {
-        guard let topic = topic(number: number), topic.settings.deletesOldRecords else { return [] }
+        guard let topic = topic(number: number), topic.settings.deletesOldRecords, !topic.settings.isImporting
+        else { return [] }
         let limit = RetentionLimit(topic.settings, at: time, state)
         return partitions.clamped(to: topic.partitions.indices).compactMap { position in
             let partition = topic.partitions[position]
@@ -43,7 +44,9 @@ extension Broker {
     package func retentionOutlook(of key: PartitionKey, at time: Int64) -> RetentionOutlook {
         let isOfRetries = firstPendingRetry(in: key) != nil
         let settings = isOfRetries ? ownRetention(ofTopic: key.topic) : settings(ofTopic: key.topic)
-        guard let partition = partition(key), settings.deletesOldRecords else { return RetentionOutlook() }
+        guard let partition = partition(key), settings.deletesOldRecords, !settings.isImporting else {
+            return RetentionOutlook()
+        }
         let limit = RetentionLimit(settings, at: time, state)
         var outlook = RetentionOutlook(dueEnd: partition.retentionStart(limit))
         if state.keepsUnread(key.topic) { return outlook }

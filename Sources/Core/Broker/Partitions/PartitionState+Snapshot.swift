@@ -5,7 +5,7 @@ extension PartitionState {
         snapshot.writer.write(logStartOffset, endOffset, offsetIndexDigest.value, leaderEpochs)
         producers.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
-        snapshot.writer.write(generation, storedBefore, cleaning, hasRemovedDuplicates, committedEnd)
+        snapshot.writer.write(generation, storedBefore, cleaning, hasEmptyBatches, committedEnd)
         snapshot.list(remoteSegments)
         snapshot.writer.write(UInt8(moved.count))
         for run in moved {
@@ -29,7 +29,7 @@ extension PartitionState {
         if generation > UInt64(Int64.max) { throw .badValue("replacements", -1) }
         storedBefore = try reader.read()
         cleaning = try reader.read()
-        hasRemovedDuplicates = try reader.read()
+        hasEmptyBatches = try reader.read()
         committedEnd = try reader.int64()
         try restoreRemoteSegments(from: &reader)
         let start = try restoreMoved(from: &reader)

@@ -20,8 +20,8 @@ package struct PartitionState: Sendable {
     /// entry, not from the move.
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
-    /// Whether deduplication has ever removed records here. The batches that it has emptied outlive its window.
-    package internal(set) var hasRemovedDuplicates = false
+    /// Whether deduplication or an import may have left empty batches in a row.
+    package internal(set) var hasEmptyBatches = false
     /// The remote segments with the offsets from the log start to the local start, ascending and without gaps. The
     /// first one may also have deleted records.
     package internal(set) var remoteSegments: [RemoteSegment] = []
@@ -138,13 +138,23 @@ package struct PartitionState: Sendable {
     mutating func append(
         _ item: ProduceItem, index entryIndex: UInt64, epoch: Int32, now: Int64
     ) -> BrokerError? {
+        if item.flags & ProduceItem.startsPartitionFlag != 0, endOffset == 0 {
+            logStartOffset = item.baseOffset
+            endOffset = item.baseOffset
+            committedEnd = item.baseOffset
+        }
         if item.baseOffset != endOffset { return .offsetMismatch(expected: item.baseOffset, found: endOffset) }
         if item.isIdempotent, let refusal = updateProducerState(of: item, index: entryIndex, now: now) {
             return refusal
         }
         if item.isTransactional { transactions.record(item.producerId, at: endOffset) }
         take(item, index: entryIndex, epoch: epoch)
-        if !item.isTransactional { committedEnd = endOffset }
+        if item.flags & ProduceItem.gapFlag != 0 {
+            if max(committedEnd, logStartOffset) < item.baseOffset { hasEmptyBatches = true }
+            transactions.recordMarkers(at: item.offsets)
+        } else if !item.isTransactional {
+            committedEnd = endOffset
+        }
         return nil
     }
 

@@ -16,6 +16,10 @@ package struct ProduceItem: Hashable, Sendable {
     package static let joinsTransactionFlag: UInt8 = 16
     /// Flag: the row describes one shared batch. See `ProduceTable+Sharing.swift`.
     package static let sharedFlag: UInt8 = 32
+    /// Flag: the partition has never had records, and an import lets it begin at the row's base offset.
+    package static let startsPartitionFlag: UInt8 = 64
+    /// Flag: the row describes an empty batch, which stands for a gap in imported offsets.
+    package static let gapFlag: UInt8 = 128
 
     package var key: PartitionKey
     package var baseOffset: Int64

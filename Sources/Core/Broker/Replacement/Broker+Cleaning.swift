@@ -38,11 +38,14 @@ extension Broker {
     /// - Old tombstones may now be removed.
     ///
     /// Three kinds of records are not compacted yet: those from the first open transaction on, those younger than
-    /// `min.compaction.lag.ms`, and the active ones outside `scope`.
+    /// `min.compaction.lag.ms`, and the active ones outside `scope`. A topic is not compacted during its import,
+    /// because the source may have stopped compacting it.
     package func cleanings(
         ofTopic number: UInt32, _ partitions: Range<Int>, at time: Int64, scope: CleaningScope = .regular
     ) -> [CleaningPlan] {
-        guard let topic = topic(number: number), topic.settings.compacts else { return [] }
+        guard let topic = topic(number: number), topic.settings.compacts, !topic.settings.isImporting else {
+            return []
+        }
         let limits = cleaningLimits(topic.settings, at: time)
         return topic.partitions.indices.clamped(to: partitions).compactMap { position -> CleaningPlan? in
             let key = PartitionKey(topic: number, partition: UInt32(position))

@@ -91,6 +91,11 @@ extension Broker {
         let all = directory.topics
         return all.indices.count { !all[$0].settings.isHidden && isCounted(all[$0].settings.minimumInsyncReplicas) }
     }
+    /// Number of topics that accept only imported records.
+    package var importingTopicCount: Int {
+        let all = directory.topics
+        return all.indices.count { all[$0].settings.isImporting }
+    }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
     package var storedTopicNumbers: [UInt32] {

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 extension TopicDirectory {
     /// Applies a command. `defaults` has values for the settings that a topic does not set itself.
@@ -119,7 +120,9 @@ extension TopicDirectory {
         _ topic: UInt32, _ changes: [ConfigChange], replacesAll: Bool, defaults: [ConfigEntry]
     ) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
-        topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
+        // A tool that replaces all settings knows nothing of an import, and must not end it.
+        let mark = topics[slot].overrides.filter { $0.name == ImportMark.settingName }
+        topics[slot].overrides = (replacesAll ? mark : topics[slot].overrides).applying(changes, replacesAll: false)
         let new = TopicSettings(topics[slot].overrides, defaults: defaults)
         if topics[slot].queue == nil {
             topics[slot].settings = new
@@ -137,6 +140,16 @@ extension TopicDirectory {
             return .topicIsQueue
         }
         return changes.map(\.name).duplicateNameError
+    }
+
+    func isImporting(_ topic: UInt32) -> Bool { slot(topic).map { topics[$0].settings.isImporting } ?? false }
+
+    /// Error if `changes` would begin an import into an existing topic. Its producers may have messages on their way.
+    func importRefusal(of changes: [ConfigChange], in topic: UInt32) -> BrokerError? {
+        guard let value = changes.first(where: { $0.name == ImportMark.settingName })?.value,
+            ImportMark(value)?.isFinished == false, !isImporting(topic)
+        else { return nil }
+        return .invalidConfig(name: ImportMark.settingName, value: value, expected: "'copying' only for a new topic")
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

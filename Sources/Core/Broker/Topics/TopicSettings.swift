@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 /// Effective settings of a topic: its overrides, and the defaults for all other settings.
 package struct TopicSettings: Hashable, Sendable {
@@ -31,6 +32,8 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var usesAsyncFlush = false
     /// True if RocketMQ's groups read the topic in order by default (`holdfast.message.type=fifo`).
     package private(set) var isFIFO = false
+    /// True while the topic accepts only imported records (`holdfast.import`).
+    package private(set) var isImporting = false
     /// True if `cleanup.policy` contains "delete".
     package private(set) var deletesOldRecords = true
     /// True if `cleanup.policy` contains "compact".
@@ -129,6 +132,7 @@ package struct TopicSettings: Hashable, Sendable {
         case "min.cleanable.dirty.ratio": minimumDirtyMillionths = Self.millionths(value)
         case "min.insync.replicas": minimumInsyncReplicas = Int(value) ?? minimumInsyncReplicas
         case "holdfast.acks.leader": allowsLeaderAcks = value == "allow"
+        case ImportMark.settingName: isImporting = ImportMark(value)?.isFinished == false
         case "holdfast.flush": usesAsyncFlush = value == "async"
         case SubscriptionSettings.messageTypeName: isFIFO = entry == SubscriptionSettings.fifoTopic
         default: break

@@ -32,8 +32,14 @@ package struct PartitionTransactions: Equatable, Sendable {
         }
     }
 
+    /// Notes the offsets of markers, or of an imported gap. No consumer misses anything there.
+    mutating func recordMarkers(at offsets: Range<Int64>) {
+        let start = lastMarkers.upperBound == offsets.lowerBound ? lastMarkers.lowerBound : offsets.lowerBound
+        lastMarkers = start..<offsets.upperBound
+    }
+
     mutating func end(_ producer: Int64, commits: Bool, at offset: Int64) {
-        lastMarkers = (lastMarkers.upperBound == offset ? lastMarkers.lowerBound : offset)..<offset + 1
+        recordMarkers(at: offset..<offset + 1)
         guard let position = open.firstIndex(where: { $0.producer == producer }) else { return }
         let ended = open.remove(at: position)
         if commits { return }

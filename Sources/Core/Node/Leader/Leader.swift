@@ -267,6 +267,22 @@ package final class Leader {
             earlier: earlier, mayJoin: mayJoin, ids: ids, limits: ledger.limits)
     }
 
+    /// Like `admit`, for batches that keep their offsets. See `Admission.admitImported`.
+    package func admitImported(_ batches: ByteSlice, to key: PartitionKey, at position: ImportPosition)
+        -> AdmissionOutcome?
+    {
+        guard acceptsProposals else { return nil }
+        let limit = context.settings.maximumProposalBytes
+        if batches.count > limit { return .rejected(.messageTooLarge(size: batches.count, limit: limit)) }
+        // An entry has one append for each partition, which limits the offsets that a `StoredRange` covers.
+        if admission.openBytes + batches.count > context.settings.maximumEntryBytes || admission.hasOpenBatches(of: key)
+        {
+            flushOpenEntry()
+        }
+        guard isActive else { return nil }
+        return admission.admitImported(batches, to: key, at: position, broker: machine.broker)
+    }
+
     /// Commit status of a record, counting the entries that are not applied yet; nil if its partition does not exist.
     package func trace(_ record: RecordIdentity) -> RecordStatus? { machine.broker.trace(record, admission: admission) }
 

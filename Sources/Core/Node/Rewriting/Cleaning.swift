@@ -167,6 +167,10 @@ final class Cleaning: RewriteTask {
         // Writes may have been blocked during the read.
         let limit = limit(from: start)
         if cleaned.nextOffset > limit { return pause(at: start) }
+        if let part, !part.canReach(cleaned.nextOffset) {
+            reader.goBack(to: start)
+            return propose(part)
+        }
         var part = self.part ?? .init(key: plan.key, generation: generation, baseOffset: start)
         for row in cleaned.rows { part.append(row) }
         part.nextOffset = cleaned.nextOffset

@@ -128,14 +128,17 @@ final class Relocation: RewriteTask {
     }
 
     private func add(_ rows: [RewrittenRow], to move: Move, upTo offset: Int64, lastIndex: UInt64) {
-        for row in rows { move.part.append(row) }
-        move.part.nextOffset = offset
-        move.part.storedIndex = max(move.part.storedIndex, lastIndex)
+        let fits = move.part.rows.isEmpty || move.part.canReach(offset)
+        if fits {
+            for row in rows { move.part.append(row) }
+            move.part.nextOffset = offset
+            move.part.storedIndex = max(move.part.storedIndex, lastIndex)
+        }
         move.isReading = false
         let part = move.part
-        if part.exceedsOffsetLimit || part.rows.last?.nextOffset != offset { return end(move) }
+        if part.exceedsOffsetLimit || part.rows.last?.nextOffset != part.nextOffset { return end(move) }
         guard
-            move.reader.offset >= move.reader.end || part.reachesOffsetLimit
+            !fits || move.reader.offset >= move.reader.end || part.reachesOffsetLimit
                 || step.byteCount + part.byteCount >= rewriter.stepBytes
         else { return proceed() }
         step.close(part)

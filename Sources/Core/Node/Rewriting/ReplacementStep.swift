@@ -24,7 +24,10 @@ struct ReplacementStep {
 
         /// Whether the part must end now, even if it has few bytes: `ProduceItem` has only 32 bits to count offsets.
         var reachesOffsetLimit: Bool { nextOffset - baseOffset >= RangeReader.maximumSpan }
-        var exceedsOffsetLimit: Bool { nextOffset - baseOffset > 3 * RangeReader.maximumSpan }
+        var exceedsOffsetLimit: Bool { !canReach(nextOffset) }
+
+        /// Whether the part may grow up to `offset`. If not, the batches before `offset` must begin a new part.
+        func canReach(_ offset: Int64) -> Bool { offset - baseOffset <= 3 * RangeReader.maximumSpan }
 
         mutating func append(_ row: RewrittenRow) {
             byteCount += row.byteCount

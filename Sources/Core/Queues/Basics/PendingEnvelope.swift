@@ -154,6 +154,7 @@ extension Broker {
         let topic = settings(ofTopic: key.topic)
         let size = RecordBatchHeader.size + record.sizeInBatch
         if topic.isQueue { return .topicIsQueue }
+        if topic.isImporting { return .topicIsImporting }
         if topic.compacts, record.key == nil { return .keyMissing(at: [0]) }
         return size > topic.maximumMessageBytes ? .messageTooLarge(size: size, limit: topic.maximumMessageBytes) : nil
     }

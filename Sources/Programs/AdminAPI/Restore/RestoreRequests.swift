@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastRecords
 
 /// Body of `/restore/begin`: the topic or queue to create.
 package struct RestorePlan: BinaryCodable {
@@ -34,7 +35,8 @@ package struct RestorePlan: BinaryCodable {
         self.source = source
         name = topic.name
         partitionCount = UInt32(topic.partitions.count)
-        settings = topic.overrides
+        // The records get new offsets, so an import could not go on.
+        settings = topic.overrides.filter { $0.name != ImportMark.settingName }
         queue = topic.queue?.declaration
         owner = topic.owner
         let known = topic.sources.sorted { $0.user.since < $1.user.since }

@@ -29,6 +29,16 @@ extension Flag {
             "SASL mechanism for Kafka ports", default: SASLCredentials.Mechanism.scramSHA512.name),
     ]
 
+    /// Flags for the source of an import: TLS and authentication, with the prefix "from-".
+    static let sourceAccess = access.filter { $0.name != "context" }.map { flag in
+        let name = "from-" + flag.name
+        let help =
+            flag.name == "login"
+            ? "user of the source, with \(ClusterSelection.sourcePasswordVariable) or --from-password-file"
+            : "like --\(flag.name), for the source"
+        return flag.placeholder.map { Flag(name, $0, help, default: flag.defaultValue) } ?? Flag(switch: name, help)
+    }
+
     /// Cluster flags for `holdfast spool`. It has no default addresses, and `--timeout` limits one request.
     package static let spoolCluster: [Flag] =
         [

@@ -6,6 +6,7 @@ import HoldfastSystemIO
 /// variable, a cluster saved with `holdfast context`, or the default, in this order.
 package struct ClusterSelection: Sendable {
     static let passwordVariable = "HOLDFAST_PASSWORD"
+    static let sourcePasswordVariable = "HOLDFAST_FROM_PASSWORD"
 
     /// Environment variable for a flag: HOLDFAST_TLS_CA for "tls-ca".
     package static func variable(_ flag: String) -> String {
@@ -14,7 +15,7 @@ package struct ClusterSelection: Sendable {
 
     /// Environment variables for all commands that use a cluster. `holdfast serve` has its own variables.
     package static var variables: Set<String> {
-        Set(Flag.cluster.map { variable($0.name) } + [passwordVariable])
+        Set(Flag.cluster.map { variable($0.name) } + [passwordVariable, sourcePasswordVariable])
     }
 
     private enum Source {

@@ -200,13 +200,13 @@ package struct CommandLineTool: Sendable {
         let names = commands.map(\.name)
         let rows = sections.flatMap { title, words -> [[String]] in
             let nouns = words.split(separator: " ").map(String.init)
-            // A noun that is a command itself has its verbs in the first line, too.
-            let first = nouns.filter(names.contains).flatMap { noun in
-                [noun] + names.filter { $0.hasPrefix(noun + " ") }
-            }
+            // A noun that is a command itself, or has only one verb, has its commands in the first line.
+            let commands = { (noun: String) in names.filter { $0 == noun } + names.filter { $0.hasPrefix(noun + " ") } }
+            let isShort = { (noun: String) in names.contains(noun) || commands(noun).count == 1 }
+            let first = nouns.filter(isShort).flatMap(commands)
             let lines =
                 [first.joined(separator: ", ")]
-                + nouns.filter { !names.contains($0) }.map { noun in
+                + nouns.filter { !isShort($0) }.map { noun in
                     let verbs = names.filter { $0.hasPrefix(noun + " ") }.map { $0.dropFirst(noun.count + 1) }
                     return verbs.isEmpty ? "" : noun + " " + verbs.joined(separator: "|")
                 }

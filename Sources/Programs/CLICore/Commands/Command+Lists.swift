@@ -14,7 +14,7 @@ extension Command {
         userSet,
         userDelete, userListKeys, userSetKey, userDeleteKey, userSetTags, permissionList, permissionSet,
         permissionDelete, definitionsImport, definitionsExport, aclList, aclAdd, aclRemove, produce, consume, publish,
-        find, trace, outcome, bench, contextList, contextUse, contextShow, contextAdd, contextRemove,
+        find, trace, outcome, bench, importKafka, contextList, contextUse, contextShow, contextAdd, contextRemove,
     ]
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.

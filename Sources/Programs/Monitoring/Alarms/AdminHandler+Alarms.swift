@@ -48,6 +48,7 @@ extension AdminHandler {
             tieredStorageAlarms,
             spreadTopicAlarms,
             restoreAlarms,
+            importNotices,
             queueNotices,
             context.alarms.groupNotices,
             context.alarms.retryWatch?.notices ?? [],

@@ -10,6 +10,7 @@ extension AlarmCode {
         .compactedEarly,
         .producersForgotten,
         .bucketKeepsVersions,
+        .importUnfinished,
     ]
 
     /// Whether the alarm is a notice: a condition that may be harmless, depending on the application. A notice does
@@ -46,7 +47,7 @@ extension AlarmCode {
             .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
             .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
             .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
-            .transactionTimedOut, .bucketKeepsVersions:
+            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished:
             .none
         }
     }

@@ -42,6 +42,7 @@ package enum AlarmCode: String, CaseIterable {
     case backupBroken = "backup-broken"
     case bucketFails = "bucket-fails"
     case bucketKeepsVersions = "bucket-keeps-versions"
+    case importUnfinished = "import-unfinished"
     case restoreUnfinished = "restore-unfinished"
     case expiryHeld = "expiry-held"
 

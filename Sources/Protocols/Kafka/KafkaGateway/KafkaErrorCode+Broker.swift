@@ -26,7 +26,8 @@ extension KafkaErrorCode {
         case .invalidTopicName, .topicNameCollision: self = .invalidTopicException
         case .invalidTopicID: self = .invalidRequest
         case .invalidPartitionCount, .partitionCountNotLarger: self = .invalidPartitions
-        case .exhausted, .topicIsFIFO, .recordsAreRedriven: self = .policyViolation
+        case .exhausted, .topicIsFIFO, .recordsAreRedriven, .topicIsImporting, .topicIsNotImporting:
+            self = .policyViolation
         case .unknownConfig, .invalidConfig, .duplicateConfig: self = .invalidConfig
         case .invalidBatch(let reason): self = KafkaErrorCode(reason)
         case .messageTooLarge, .headersTooLarge, .tooManyIDs: self = .messageTooLarge

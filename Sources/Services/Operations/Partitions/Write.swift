@@ -65,10 +65,21 @@ package struct Write {
         return appendUnchecked(batches, to: key, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin)
     }
 
+    /// Appends batches that keep their offsets to a topic that is being imported. This also needs the permission to
+    /// import. It always waits for a majority.
+    package mutating func appendImported(
+        _ batches: ByteSlice, to key: PartitionKey, at position: ImportPosition, with grant: Grant
+    ) -> Result<AppendedRecords, OperationError> {
+        if let error = grant.refusal(.write, onTopic: key.topic) { return .failure(.refused(error)) }
+        if grant.permissions.mustRefuseImport { return .failure(.refused(.notAllowed(.cluster))) }
+        required.isLeaderEnough = false
+        return appendUnchecked(batches, to: key, importedAt: position)
+    }
+
     /// Appends for an operation that has checked the grant itself.
     package mutating func appendUnchecked(
         _ batches: ByteSlice, to key: PartitionKey, rejection: OperationError? = nil, ids: ProducedIDs? = nil,
-        earlier: EarlierBatches = .unknown, mayJoin: Bool = false
+        earlier: EarlierBatches = .unknown, mayJoin: Bool = false, importedAt position: ImportPosition? = nil
     ) -> Result<AppendedRecords, OperationError> {
         let settings = replica.broker.settings(ofTopic: key.topic)
         let copies = level == .quorum ? replica.neededCopies(ofTopic: key.topic, settings) : 0
@@ -86,7 +97,13 @@ package struct Write {
         }
         guard let leader = replica.leader else { return .failure(.notLeader) }
         let duplicates = leader.duplicateCount
-        switch leader.admit(batches, to: key, earlier: earlier, mayJoin: mayJoin, ids: ids) {
+        let outcome =
+            if let position {
+                leader.admitImported(batches, to: key, at: position)
+            } else {
+                leader.admit(batches, to: key, earlier: earlier, mayJoin: mayJoin, ids: ids)
+            }
+        switch outcome {
         case nil: return .failure(.notLeader)
         case .accepted(let offset, let time, let start):
             // A duplicate waits until its original is committed.

@@ -20,7 +20,7 @@ package struct SimulationPlan: Sendable {
         case transactions, groups, compaction, queues, rocketmq, dedup
         /// An operator who upgrades the cluster node by node.
         case upgrade
-        /// Applications that use `HoldfastClient`.
+        /// Applications that use `HoldfastClient`, and an import of their topics and groups.
         case swiftClient = "swift-client"
         /// Continuous backup to a bucket with faults, and an operator who restores from it. Most of these runs
         /// also use tiered storage.

@@ -104,7 +104,7 @@ class ClientProcess {
 }
 
 /// A connection whose requests can arrive long after the client has given it up.
-private final class LaggingSocket: Socket {
+final class LaggingSocket: Socket {
     private let socket: any Socket
     private unowned let run: ClientRun
     private var held: [() -> Void] = []

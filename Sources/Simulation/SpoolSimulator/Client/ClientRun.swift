@@ -55,6 +55,9 @@ package final class ClientRun: BlockingClient {
     /// Last offsets of each group that the auditor has seen.
     private var committed: [String: [Int64]] = [:]
 
+    /// The import that runs beside the applications.
+    private lazy var copying = SimulatedImport(self)
+
     package init(plan: SimulationPlan, trace: ((UInt64, String, String, String) -> Void)? = nil) {
         var plan = plan
         random = SimulationRandom(seed: plan.seed ^ 0x636c_6965_6e74)
@@ -113,7 +116,7 @@ package final class ClientRun: BlockingClient {
 
     package func work(until end: UInt64) {
         for fault in Fault.allCases { chances[fault] = fault.chance * random.pick([0, 1, 3]) / 3 }
-        checking { try wait("the faults do not end") { simulation.now >= end } }
+        checking { try copying.follow(until: end) }
         chances = [:]
     }
 
@@ -137,6 +140,8 @@ package final class ClientRun: BlockingClient {
             for process in processes { process.stop() }
             let last = processes
             try wait("an application does not end") { last.allSatisfy(\.hasEnded) }
+            killAll()
+            try copying.finish()
             simulation.logEvent("client", "checked", "\(simulation.now - healed) µs after the faults")
         }
         killAll()
@@ -154,14 +159,14 @@ package final class ClientRun: BlockingClient {
     private func killAll() { for process in exchange(&processes, with: []) { process.kill() } }
 
     /// Runs the applications, and gives them their faults, until `isDone` returns true.
-    private func wait(_ problem: @autoclosure () -> String, until isDone: () -> Bool) throws {
+    func wait(_ problem: @autoclosure () -> String, with others: [ClientEngine] = [], until isDone: () -> Bool) throws {
         let deadline = simulation.now + Self.patience
         while !isDone() {
             guard let auditor, simulation.now < deadline, simulation.violation == nil else {
                 throw HoldfastError(.timedOut, problem())
             }
             let end = simulation.now + 20_000
-            let engines = processes.filter { $0.pausedUntil < end }.map(\.engine) + [auditor.engine]
+            let engines = processes.filter { $0.pausedUntil < end }.map(\.engine) + [auditor.engine] + others
             SimulatedClientNetwork.run(engines, in: simulation) { simulation.now >= end }
             for process in processes where process.pausedUntil < end {
                 if process.hasEnded || happens(.kill) {
@@ -209,7 +214,7 @@ package final class ClientRun: BlockingClient {
     }
 
     @discardableResult
-    private func ask<Response: KafkaResponseBody>(
+    func ask<Response: KafkaResponseBody>(
         _ target: KafkaClient.Target, _ request: any KafkaRequestBody, codes: @escaping (Response) -> [KafkaErrorCode]
     ) throws -> Response {
         try result { send(target, request, codes: codes, completion: $0) }
@@ -255,7 +260,7 @@ package final class ClientRun: BlockingClient {
     }
 
     /// Returns the committed records of a partition, without the help of the client's fetcher.
-    private func read(_ key: TopicPartition) throws -> [ClientHistory.Stored] {
+    func read(_ key: TopicPartition) throws -> [ClientHistory.Stored] {
         var log = [ClientHistory.Stored]()
         var offset = Int64(0)
         while true {

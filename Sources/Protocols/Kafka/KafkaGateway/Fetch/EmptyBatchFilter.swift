@@ -3,8 +3,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 
-/// Leaves the empty batches out of one partition's part of a fetch. Each batch that had only duplicates is stored
-/// empty, and kafka-go crashes on two of them in a row. The last batch stays, so that consumers move past its offsets.
+/// Leaves the empty batches out of one partition's part of a fetch. Duplicates and imported gaps are stored as empty
+/// batches, and kafka-go crashes on two of them in a row. The last batch stays, so that consumers move past it.
 struct EmptyBatchFilter {
     /// Position of the partition in the request.
     let partition: Int

@@ -49,7 +49,7 @@ struct FetchReader {
     /// Whether a partition has an error or a redirection.
     private var hasError = false
     /// Positions in `found` of the partitions whose ranges may have batches that deduplication has emptied.
-    private var withDuplicates: [Int] = []
+    private var withEmptyBatches: [Int] = []
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private(set) var isCut = false
     private(set) var missing: [MissingIndex] = []
@@ -251,7 +251,7 @@ struct FetchReader {
         }
         result.ranges = first..<ranges.count
         result.grant = grant
-        if state.hasRemovedDuplicates, !readsOwnCopy { withDuplicates.append(found.count) }
+        if state.hasEmptyBatches, !readsOwnCopy { withEmptyBatches.append(found.count) }
         for range in ranges[first...] { bytes += range.length }
         if result.aborted != nil {
             result.aborted = state.transactions.aborted(
@@ -306,9 +306,9 @@ struct FetchReader {
         found[cut.partition].ranges = cut.range..<cut.range
     }
 
-    /// Filters for the partitions that have had duplicates. Call this after the cuts.
+    /// Filters for the partitions that may have empty batches in a row. Call this after the cuts.
     var emptyBatchFilters: [EmptyBatchFilter] {
-        withDuplicates.compactMap { position in
+        withEmptyBatches.compactMap { position in
             let result = found[position]
             guard !result.ranges.isEmpty, let grant = result.grant else { return nil }
             return EmptyBatchFilter(partition: position, grant, ranges[result.ranges], from: result.fetchOffset)

@@ -36,7 +36,8 @@ extension KafkaSession {
         var items: [RecordCheck.Item] = []
         for topic in request.topics {
             for position in topic.partitions {
-                guard let records = request.partitions[position].records, let number = topicNumber(topic.name),
+                guard let records = request.partitions[position].records,
+                    request.partitions[position].placement == nil, let number = topicNumber(topic.name),
                     let rules = RecordRules(for: records, topic: number, link.hub.replica), !link.mustLogIn,
                     !link.isForwarded,
                     permissions.allow(.write, .topic, ByteString(topic.name))

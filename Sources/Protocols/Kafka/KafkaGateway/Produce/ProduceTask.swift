@@ -154,8 +154,14 @@ struct ProduceTask {
         let earlier = mayJoin ? .missing : session.earlierBatches(origin, topic, partition)
         let rejection = session.recordCheck?.error(at: position)
         let ids = session.recordCheck?.ids(at: position)
-        let result = write.append(
-            records, to: key, with: grant, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin)
+        let result =
+            if let place = request.partitions[position].placement {
+                write.appendImported(
+                    records, to: key, at: place.isStart ? .start(place.offset) : .after(place.offset), with: grant)
+            } else {
+                write.append(
+                    records, to: key, with: grant, rejection: rejection, ids: ids, earlier: earlier, mayJoin: mayJoin)
+            }
         switch result {
         case .success(let appended):
             if !appended.isDuplicate {

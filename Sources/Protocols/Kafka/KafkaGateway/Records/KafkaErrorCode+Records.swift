@@ -10,7 +10,7 @@ extension KafkaErrorCode {
         case .unsupportedMagic: self = .unsupportedForMessageFormat
         case .unknownCodec: self = .unsupportedCompressionType
         case .badRecordCount, .tooManyRecords, .controlBatch, .badProducer, .trailing, .compressed, .malformedRecord,
-            .recordOutOfRange:
+            .recordOutOfRange, .importedWithProducer, .misplaced:
             self = .invalidRecord
         }
     }

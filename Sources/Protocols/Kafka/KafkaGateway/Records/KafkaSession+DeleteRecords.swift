@@ -76,8 +76,8 @@ private struct RecordDeletion {
         guard let topic, index >= 0, Int(index) < topic.partitions.count else {
             return .ready(.init(failing: index, .unknownTopicOrPartition))
         }
-        // As in Kafka, records of a topic that is only compacted cannot be deleted.
-        if topic.settings.compacts, !topic.settings.deletesOldRecords {
+        // As in Kafka, records of a topic that is only compacted cannot be deleted. An import follows its source.
+        if topic.settings.compacts, !topic.settings.deletesOldRecords, !topic.settings.isImporting {
             return .ready(.init(failing: index, .policyViolation))
         }
         let state = topic.partitions[Int(index)]

@@ -64,16 +64,42 @@ package struct ProduceRequest: KafkaRequestBody {
         package var index: Int32 = 0
         /// Record batches, concatenated. Kafka refuses a request in which this field is null.
         package var records: ByteSlice?
+        /// Set if the batches keep their offsets. It is a tagged field that only Holdfast has.
+        package var placement: Placement?
 
         package init() {}
-        package init(index: Int32, records: ByteSlice?) {
+        package init(index: Int32, records: ByteSlice?, placement: Placement? = nil) {
             self.index = index
+            self.placement = placement
             self.records = records
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
             coder.field(&index)
             coder.field(&records)
+            coder.field(&placement, tag: Placement.tag)
+        }
+    }
+
+    /// Place of imported batches in their partition.
+    package struct Placement: KafkaStructure {
+        /// Kafka numbers its own tags from 0.
+        static let tag: UInt64 = 18_502
+
+        /// End offset that the partition must have; with `isStart`, the offset at which it begins.
+        package var offset: Int64 = 0
+        /// Whether these are the first batches of the partition.
+        package var isStart = false
+
+        package init() {}
+        package init(offset: Int64, isStart: Bool) {
+            self.offset = offset
+            self.isStart = isStart
+        }
+
+        package mutating func fields(_ coder: inout some KafkaCoder) {
+            coder.field(&offset)
+            coder.field(&isStart)
         }
     }
 }

@@ -15,7 +15,8 @@ extension RocketMQError {
                 self = .unavailable(reason.description)
             case .messageTooLarge, .headersTooLarge, .keyMissing, .timestampOutOfRange:
                 self.init(.messageIllegal, reason.description)
-            case .notAllowed, .topicIsFIFO, .recordsAreRedriven: self.init(.noPermission, reason.description)
+            case .notAllowed, .topicIsFIFO, .recordsAreRedriven, .topicIsImporting:
+                self.init(.noPermission, reason.description)
             default: self.init(.systemError, reason.description)
             }
         case .reservedTopic(let reason): self.init(.noPermission, reason)

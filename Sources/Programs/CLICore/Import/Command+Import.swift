@@ -1,0 +1,82 @@
+import HoldfastBytes
+import HoldfastClient
+import HoldfastKafkaImport
+import HoldfastNamePatterns
+
+extension Command {
+    static let importKafka = Command(
+        "import kafka", "copy topics and consumer groups from Kafka, and keep every offset",
+        flags: [
+            Flag("from", "HOST:PORT,...", "bootstrap addresses of the source cluster"),
+            Flag("topics", "REGEX", "topics to copy; the pattern must match the whole name", default: ".*"),
+            Flag("exclude-topics", "REGEX", "topics to leave out"),
+            Flag("groups", "REGEX", "consumer groups to copy", default: ".*"),
+            Flag("exclude-groups", "REGEX", "consumer groups to leave out"),
+            Flag(switch: "dry-run", "print the plan, and change nothing"),
+            Flag(switch: "finish", "cut over: copy the rest, compare both sides, and open the topics for writing"),
+            Flag(switch: "abandon", "delete the selected topics whose import is unfinished; takes no --from"),
+            Flag(switch: "accept-deletions", "go on if the source has deleted records before they were copied"),
+            Flag(switch: "ignore-space", "start even if the records do not fit on the disks"), .yes, .json,
+        ] + Flag.sourceAccess + Flag.cluster,
+        details: """
+            The command prints a plan, and then copies until the cutover. It only reads from the source. If it is
+            interrupted, run it again. Until the cutover, clients can read the copies, but not write to them.
+
+            To cut over, stop the source's producers and consumers, and run the command with --finish and the same
+            selection. It refuses while the source is in use, and opens either all selected topics or none.
+
+            The exit code is 1 if a topic or a group could not be copied. With --json, each line is an object.
+            """,
+        examples: [
+            "holdfast import kafka --from kafka1:9092 --topics 'orders.*'",
+            "holdfast import kafka --from kafka1:9092 --topics 'orders.*' --finish",
+        ]
+    ) { arguments throws(CommandError) in
+        try arguments.allowOne(of: "dry-run", "finish", "abandon")
+        try arguments.allowOne(of: "from", "abandon")
+        var settings = ImportSettings()
+        settings.acceptsDeletions = arguments.has("accept-deletions")
+        settings.selectsTopic = try selection(of: "topics", arguments)
+        settings.selectsGroup = try selection(of: "groups", arguments)
+        let source = arguments.has("abandon") ? nil : try ClusterSelection.source(arguments)
+        let destination = try KafkaCluster(arguments).settings
+        do {
+            let run = try ImportRun(
+                settings, source: source, destination: destination, printsJSON: arguments.has("json"))
+            if arguments.has("abandon") { return try run.abandon(arguments) }
+            if arguments.has("finish") { return try run.finish(ignoresSpace: arguments.has("ignore-space")) }
+            return try run.copy(isDryRun: arguments.has("dry-run"), ignoresSpace: arguments.has("ignore-space"))
+        } catch let error as HoldfastError where error.description.hasPrefix("the source") {
+            // The advice for other errors names the flags of the destination.
+            throw .failed(error.description + (error.sourceAdvice.map { "\n" + $0 } ?? ""))
+        } catch {
+            throw CommandError(error)
+        }
+    }
+
+    private static func selection(of kind: String, _ arguments: Arguments) throws(CommandError)
+        -> (String) throws -> Bool
+    {
+        func pattern(_ flag: String) throws(CommandError) -> NamePattern {
+            let text = try arguments.text(flag)
+            do { return try NamePattern(text) } catch {
+                throw .usage("--\(flag) '\(text)' is not a regular expression: \(error)")
+            }
+        }
+        let included = try pattern(kind)
+        let excluded = arguments.has("exclude-" + kind) ? try pattern("exclude-" + kind) : nil
+        return { try included.matches($0) && excluded?.matches($0) != true }
+    }
+}
+
+extension HoldfastError {
+    fileprivate var sourceAdvice: String? {
+        switch code {
+        case .untrusted:
+            "If your own CA signed the source's certificates, pass its certificate with --from-tls-ca FILE."
+        case .tlsMismatch: "Check --from-tls and --from-client-certificate."
+        case .authenticationFailed: "Check --from-login, its password and --from-sasl-mechanism."
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,46 @@
+import HoldfastBytes
+
+/// Selection of the topics and groups that an `Importer` copies.
+package struct ImportSettings {
+    package var selectsTopic: (String) throws -> Bool = { _ in true }
+    package var selectsGroup: (String) throws -> Bool = { _ in true }
+    /// Whether the import goes on after the source has deleted records, or tombstones, that were not copied yet.
+    package var acceptsDeletions = false
+    /// Text before the names of the copied topics and groups. The simulator sets it to import within its one cluster.
+    package var prefix = ""
+    /// Shortest pause between two searches for new topics, partitions and group offsets.
+    package var refreshInterval = Duration.seconds(3)
+    /// Time for which the source must not change before the cutover.
+    package var quietTime = Duration.seconds(2)
+
+    package init() {}
+}
+
+/// Something that the user of an import must know.
+package enum ImportEvent: Equatable {
+    /// The import has created a topic, or added partitions to it.
+    case prepared(topic: String, partitions: Int)
+    case warning(String)
+    /// A topic or a group is not being copied. The others go on.
+    case failure(String)
+}
+
+/// Reasons why an import cannot go on, or why the cutover is refused.
+package struct ImportError: Error, CustomStringConvertible {
+    package let reasons: [String]
+
+    init(_ reasons: [String]) { self.reasons = reasons }
+
+    package var description: String { reasons.joined(separator: "\n") }
+}
+
+package struct ImportProgress: Equatable {
+    /// Numbers of the topics and partitions that are being copied.
+    package var topics = 0, partitions = 0
+    /// Records and bytes that this process has copied.
+    package var records: Int64 = 0, bytes: Int64 = 0
+    /// Number of committed offsets that only the source has; nil until the end of each partition is known.
+    package var lag: Int64?
+    /// Latest error that the import is retrying; nil if there is none.
+    package var delay: String?
+}

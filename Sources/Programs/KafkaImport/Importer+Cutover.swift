@@ -1,0 +1,225 @@
+import HoldfastBytes
+import HoldfastClient
+import HoldfastKafkaWire
+import HoldfastRecords
+
+extension Importer {
+    /// What the clients of the source can change.
+    private struct SourceState {
+        var ends: [TopicPartition: Int64]
+        var groups: [SourceGroup]
+    }
+
+    /// Performs the cutover of all selected topics: copies the rest, compares both sides, sets the last offsets, and
+    /// opens the topics. Throws an `ImportError` and opens none if the source is in use, or if anything has failed.
+    /// - Returns: the numbers of the topics that were opened, and of the groups whose offsets were copied.
+    package func finish() throws -> (topics: Int, groups: Int) {
+        try prepare()
+        try revisitFinishedTopics()
+        if topics.isEmpty { return (0, 0) }
+        let first = try readSource(after: nil)
+        try source.pause(for: settings.quietTime)
+        let state = try readSource(after: first)
+        try catchUp(to: state.ends)
+        let starts = try source.offsets(of: partitions.map(\.key), at: OffsetLookup.earliest)
+        try deleteRecords(before: partitions.map { ($0, starts[$0.key] ?? 0) })
+        try compare(starts: starts, ends: state.ends)
+        try copySettings()
+        try copyOffsets(of: state.groups, .cutover)
+        try warnOfExtraOffsets(beside: state.groups)
+        // The steps since the last look may have taken long.
+        guard try survey().isEmpty, partitions.allSatisfy({ state.ends[$0.key] != nil }) else {
+            throw ImportError(["the source has got new topics or partitions"])
+        }
+        _ = try readSource(after: state)
+        try requireNoFailure()
+        let opened = topics.count
+        try open(at: state.ends)
+        return (opened, state.groups.count { !$0.offsets.isEmpty })
+    }
+
+    /// Checks that the source has got no records since an earlier cutover, and copies the groups that it has left out.
+    private func revisitFinishedTopics() throws {
+        let keys = finishedTopics.sorted { $0.key < $1.key }.flatMap { name, topic in
+            (0..<Int32(topic.partitions)).map { TopicPartition(topic: name, partition: $0) }
+        }
+        let ends = try source.offsets(of: keys, at: OffsetLookup.latest)
+        for run in keys.runs(by: \.topic) where Self.sum(of: ends, in: run) != finishedTopics[run[0].topic]?.endSum {
+            fail(topic: run[0].topic, "the source has got records since the cutover, which Holdfast lacks")
+        }
+        try requireNoFailure()
+        if keys.isEmpty { return }
+        try copyOffsets(of: try readGroups(ofTopics: Set(finishedTopics.keys)).filter(\.isSelected), .afterCutover)
+        try requireNoFailure()
+    }
+
+    private static func sum(of ends: [TopicPartition: Int64], in keys: [TopicPartition]) -> Int64 {
+        keys.reduce(0) { $0 &+ (ends[$1] ?? 0) }
+    }
+
+    private func requireNoFailure() throws(ImportError) {
+        if failures.isEmpty { return }
+        throw ImportError(["correct the errors above, or leave those topics and groups out of the selection"])
+    }
+
+    /// Reads the state of the source. With `earlier`, throws unless the source is idle and has not changed since.
+    private func readSource(after earlier: SourceState?) throws -> SourceState {
+        let keys = partitions.map(\.key)
+        // A transaction is open if it has begun before the earlier look, and has not ended.
+        let stable = earlier == nil ? [:] : try source.offsets(of: keys, at: OffsetLookup.latest, isCommitted: true)
+        let state = SourceState(
+            ends: try source.offsets(of: keys, at: OffsetLookup.latest),
+            groups: try readGroups(requireStable: true).filter(\.isSelected))
+        guard let earlier else { return state }
+        let growing = keys.filter { state.ends[$0] != earlier.ends[$0] }
+        var reasons = growing.runs(by: \.topic).map { run in
+            "topic '\(run[0].topic)' is still growing, in partition \(run.map { "\($0.partition)" }.summary)"
+        }
+        reasons += try openTransactions(in: keys.filter { stable[$0] ?? 0 < earlier.ends[$0] ?? 0 })
+        let members = try activeMembers(of: state.groups)
+        reasons += members
+        let before = Dictionary(earlier.groups.map { ($0.name, $0.offsets) }) { first, _ in first }
+        for group in state.groups where !members.contains(where: { $0.hasPrefix("group '\(group.name)' ") }) {
+            if group.isUnstable {
+                reasons.append("group '\(group.name)' has offsets in an open transaction")
+            } else if group.offsets != before[group.name] ?? [:] {
+                reasons.append("group '\(group.name)' is still committing offsets")
+            }
+        }
+        if !reasons.isEmpty { throw ImportError(reasons) }
+        return state
+    }
+
+    /// Describes the open transactions in the partitions. They are named as far as the source tells (KIP-664).
+    private func openTransactions(in keys: [TopicPartition]) throws -> [String] {
+        if keys.isEmpty { return [] }
+        let producers = try source.askLeaders("describing the producers", about: keys) { keys in
+            DescribeProducersRequest.with { request in
+                request.topics = keys.runs(by: \.topic).map {
+                    .init(name: ByteString($0[0].topic), partitions: $0.map(\.partition))
+                }
+            }
+        } read: { (response: DescribeProducersResponse) in
+            response.topics.results { _, result -> [Int64] in
+                result.activeProducers.filter { $0.currentTxnStartOffset >= 0 }.map(\.producerId)
+            } index: {
+                $0.partitionIndex
+            }
+        }
+        let request = ListTransactionsRequest.with { $0.stateFilters = ["Ongoing"] }
+        let listings: [Result<ListTransactionsResponse, HoldfastError>] = try source.results(
+            of: source.engine.metadata.brokers.keys.sorted()
+        ) { source.kafka.attempt(request, at: $0, $1) }
+        var names: [Int64: ByteString] = [:]
+        for case .success(let response) in listings {
+            for state in response.transactionStates { names[state.producerId] = state.transactionalId }
+        }
+        return keys.map { key in
+            guard case .success(let ids)? = producers[key], !ids.isEmpty else {
+                return "\(key.name) has an open transaction"
+            }
+            let owners = ids.map { id in names[id].map { "'\($0)'" } ?? "producer \(id)" }
+            return "\(key.name) has an open transaction of \(owners.summary)"
+        }
+    }
+
+    /// Waits until the destination has all offsets before `ends`. Throws if the copier makes no progress.
+    private func catchUp(to ends: [TopicPartition: Int64]) throws {
+        let began = source.engine.now
+        var behind = partitions
+        while true {
+            try requireNoFailure()
+            behind.removeAll { $0.copiedEnd >= ends[$0.key] ?? 0 }
+            guard let first = behind.first else { return }
+            guard source.engine.now < max(began, copier.progressedAt) + source.engine.operationTimeout else {
+                let cause = first.delay?.description ?? "the source sends no records at offset \(first.position)"
+                throw HoldfastError.temporary("copying \(first.key.name) makes no progress: \(cause)")
+            }
+            try source.pause(for: .milliseconds(50))
+        }
+    }
+
+    /// Compares the numbers of partitions, their first and last offsets, and their last records.
+    private func compare(starts: [TopicPartition: Int64], ends: [TopicPartition: Int64]) throws {
+        let copies = try destination.topics()
+        for topic in sortedTopics where copies[topic.copy.name]?.partitions.count != topic.partitions.count {
+            fail(topic: topic.name, "Holdfast has more partitions than the source, so keys would go to other ones")
+        }
+        let copiedStarts = try destination.offsets(of: partitions.map(\.copyKey), at: OffsetLookup.earliest)
+        let copiedEnds = try destination.offsets(of: partitions.map(\.copyKey), at: OffsetLookup.latest)
+        for partition in partitions {
+            let original = (starts[partition.key] ?? -1, ends[partition.key] ?? -1)
+            let copy = (copiedStarts[partition.copyKey] ?? -1, copiedEnds[partition.copyKey] ?? -1)
+            // A running import may have followed a deletion after `starts` was read.
+            if copy.1 == original.1, try copy.0 == original.0 || copy.0 == currentStart(of: partition) { continue }
+            fail(
+                topic: partition.topic.name,
+                "partition \(partition.key.partition) has the offsets \(original.0) to \(original.1) in the source, "
+                    + "but \(copy.0) to \(copy.1) in Holdfast")
+        }
+        try compareLastRecords(of: partitions)
+        try requireNoFailure()
+    }
+
+    private func currentStart(of partition: CopiedPartition) throws -> Int64? {
+        try source.offsets(of: [partition.key], at: OffsetLookup.earliest)[partition.key]
+    }
+
+    /// Copies the settings again, because the source's may have changed since the topics were created.
+    private func copySettings() throws {
+        let all = sortedTopics
+        let originals = try source.settings(of: all.map(\.name)).values(of: all.map(\.name))
+        let copies = try destination.settings(of: all.map(\.copy.name)).values(of: all.map(\.copy.name))
+        var pending: [(topic: CopiedTopic, plan: TopicSettingsPlan)] = []
+        for topic in all {
+            let current = Dictionary((copies[topic.copy.name] ?? []).map { ($0.name, $0.value ?? "") }) { first, _ in
+                first
+            }
+            let plan = TopicSettingsPlan(source: originals[topic.name] ?? [], current: current)
+            if plan.copied.contains(where: { current[$0.name] != $0.value }) { pending.append((topic, plan)) }
+        }
+        while !pending.isEmpty {
+            let results = try configure(pending.map { ($0.topic, $0.plan.copied) })
+            for (var item, result) in zip(exchange(&pending, with: []), results) {
+                if !result.errorCode.isError {
+                    warn(ofSkipped: item.plan, in: item.topic.name)
+                } else if result.errorCode == .invalidConfig, item.plan.skip(namedIn: result.errorMessage) {
+                    pending.append(item)
+                } else {
+                    fail(topic: item.topic.name, Self.refusal("its settings", result))
+                }
+            }
+        }
+    }
+
+    private func configure(_ changes: [(topic: CopiedTopic, settings: [KafkaConfigSetting])]) throws
+        -> [IncrementalAlterConfigsResponse.Resource]
+    {
+        let resources = changes.map { change in
+            IncrementalAlterConfigsRequest.Resource(
+                resourceType: 2, resourceName: ByteString(change.topic.copy.name),
+                configs: change.settings.map { .init(name: $0.name, operation: 0, value: $0.value) })
+        }
+        return try destination.callController(
+            "changing the settings of topics", resources, request: { IncrementalAlterConfigsRequest(resources: $0) },
+            outcomes: \IncrementalAlterConfigsResponse.responses)
+    }
+
+    /// Marks the topics as finished, so that producers can write to them.
+    private func open(at ends: [TopicPartition: Int64]) throws {
+        let all = sortedTopics
+        let changes = all.map { topic in
+            var mark = topic.mark
+            mark.state = .finished(endSum: Self.sum(of: ends, in: topic.partitions.map(\.key)))
+            return (topic, [KafkaConfigSetting(name: ImportMark.settingName, value: mark.text)])
+        }
+        for (topic, result) in zip(all, try configure(changes)) {
+            if result.errorCode.isError {
+                fail(topic: topic.name, Self.refusal("to open it", result))
+            } else {
+                topics.removeValue(forKey: topic.name)?.stop()
+            }
+        }
+        if !failures.isEmpty { throw ImportError(["some topics are still read-only; run the command again"]) }
+    }
+}
