@@ -98,7 +98,7 @@ let modules: KeyValuePairs<String, [Target]> = [
 ]
 
 let tests: [Target] = [
-    .target(name: "TestSupport", dependencies: ["Records"], path: "Tests/TestSupport"),
+    .target(name: "TestSupport", dependencies: ["Records", "Digests"], path: "Tests/TestSupport"),
     .target(name: "TestTiers", path: "Tests/TestTiers"),
     .target(name: "Lockstep", path: "Tests/Lockstep"),
     .testTarget(name: "BytesTests", dependencies: ["TestSupport"]),

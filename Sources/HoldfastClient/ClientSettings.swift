@@ -12,7 +12,7 @@ public struct ClientSettings: Sendable {
     public var allowsClearAMQPPassword = false
     /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
-    /// User and password; nil connects without authentication.
+    /// User and password, or OAuth tokens; nil connects without authentication.
     public var credentials: SASLCredentials?
     /// Kafka's `client.id`: a name that logs and rate quotas refer to.
     public var clientID = "holdfast-client"
@@ -72,7 +72,7 @@ public struct TLSSettings: Hashable, Sendable {
     public static func authority(file: String) -> Self { Self(authorities: file) }
 }
 
-/// User and password for ports that require authentication (SASL).
+/// User and password, or a source of OAuth tokens, for ports that require authentication (SASL).
 public struct SASLCredentials: Sendable {
     /// A SASL mechanism.
     public struct Mechanism: Hashable, Sendable, CaseIterable {
@@ -85,8 +85,10 @@ public struct SASLCredentials: Sendable {
         public static let scramSHA256 = Self(name: "SCRAM-SHA-256")
         /// Like `scramSHA256`, with SHA-512.
         public static let scramSHA512 = Self(name: "SCRAM-SHA-512")
+        /// Sends an OAuth token in place of the password (RFC 7628). Use it only with TLS.
+        public static let oauthBearer = Self(name: "OAUTHBEARER")
         /// All mechanisms that the client supports.
-        public static let allCases = [plain, scramSHA256, scramSHA512]
+        public static let allCases = [plain, scramSHA256, scramSHA512, oauthBearer]
     }
 
     /// Name of the user.
@@ -106,6 +108,12 @@ public struct SASLCredentials: Sendable {
     /// Logs in by SCRAM-SHA-512.
     public static func scram(user: String, password: @escaping @Sendable () async throws -> String) -> Self {
         Self(user: user, mechanism: .scramSHA512, password: password)
+    }
+
+    /// Logs in with OAuth tokens, which name their user. Use them only with TLS. Each new connection calls `token`, and
+    /// calls it again to renew its token before that expires. So `token` should cache what the provider has issued.
+    public static func oauth(token: @escaping @Sendable () async throws -> String) -> Self {
+        Self(user: "oauth", mechanism: .oauthBearer, password: token)
     }
 
     /// Logs in by PLAIN, which sends the password itself. Use it only with TLS.

@@ -40,7 +40,7 @@ struct FuzzTarget: Sendable {
         amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, protobuf, grpcCalls,
         deadLetters, subjectMapping, bootstrap, joinRequest, managementAPI, clientKafka, clientAMQP, clientScram,
         peerFragments, backupListing, backupManifest, backupPart, remoteSegment, bucketXML, shardStatus,
-        planted, plantedTime, plantedMemory,
+        oauthToken, oauthKeys, planted, plantedTime, plantedMemory,
     ]
 
     /// A defect on purpose, to test the fuzzer itself: with coverage as its guide, it finds this in seconds. The target

@@ -24,7 +24,7 @@ package struct BackupError: Error, CustomStringConvertible {
 /// state length u64, state CRC-32C u32, configuration (see `GroupConfiguration`), CRC-32C of all before it.
 package struct BackupManifest: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_424B
-    private static let version: UInt32 = 10
+    private static let version: UInt32 = 11
 
     package let cluster: ClusterID
     /// Index of the first log entry with records that are still needed; `last.index + 1` if no entry has any.

@@ -29,7 +29,7 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 26
+    static let snapshotVersion: UInt16 = 27
 
     fileprivate func encode(hasIndex: Bool) -> SnapshotWriter {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)
@@ -48,6 +48,7 @@ extension BrokerState {
         access.accounts.encode(into: &snapshot)
         access.keys.encode(into: &snapshot)
         access.epochs.encode(into: &snapshot)
+        access.tokenUsers.encode(into: &snapshot)
         routing.encode(into: &snapshot)
         dedup.encode(into: &snapshot)
         locks.groups.encode(into: &snapshot)
@@ -92,6 +93,7 @@ extension BrokerState {
         access.accounts = try AccountTable(from: &reader)
         access.keys = try NameTable(from: &reader)
         access.epochs = try NameTable(from: &reader)
+        access.tokenUsers = try TokenUsers(from: &reader)
         routing = try RoutingTable(from: &reader, directory)
         dedup = try DedupWindows(from: &reader, directory)
         locks = try LockTable(from: &reader)

@@ -91,7 +91,7 @@ extension Command {
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups, .subscriptions: [.offsets, .groups]
         // A user's first login causes this command. It changes no password and no permission.
-        case .accounts(.completeCredentials): []
+        case .accounts(.completeCredentials), .accounts(.setGroups): []
         case .access, .accounts: .access
         case .imports, .backups, .testMark: []
         case .rateQuotas: .rateQuotas

@@ -28,7 +28,7 @@ extension Command {
             .groups(.store), .groups(.change), .groups(.delete), .groups(.lock),
             .access(.add), .access(.remove), .access(.setCredential), .access(.setAccessKey), .access(.endLogins),
             .accounts(.set), .accounts(.delete), .accounts(.completeCredentials), .accounts(.setPermission),
-            .accounts(.deletePermission),
+            .accounts(.deletePermission), .accounts(.setGroups),
             .imports(.begin), .imports(.advance), .imports(.setPolicies), .rateQuotas(.set), .clock(.confirm),
             .queues(.declare), .queues(.declareExclusive), .queues(.declareInternal), .queues(.update),
             .routing(.declare), .routing(.delete), .routing(.bind), .routing(.unbind),

@@ -60,6 +60,8 @@ public struct AccessRule: Hashable, Sendable {
     public let isPrefix: Bool
     /// User name without Kafka's prefix "User:", or "*" for all users.
     public let user: String
+    /// True if `user` names a group of users, as OAuth tokens list them. Kafka's prefix is then "Group:".
+    public let isUserGroup: Bool
     /// IP address of the client, or "*" for all addresses.
     public let host: String
     /// Operation that the rule allows or denies.
@@ -69,13 +71,15 @@ public struct AccessRule: Hashable, Sendable {
 
     /// Makes a rule. It takes effect with `Admin.addAccessRule`.
     public init(
-        resource: Resource, name: String, isPrefix: Bool = false, user: String, host: String = "*",
+        resource: Resource, name: String, isPrefix: Bool = false, user: String, isUserGroup: Bool = false,
+        host: String = "*",
         operation: Operation, isDenial: Bool = false
     ) {
         self.resource = resource
         self.name = name
         self.isPrefix = isPrefix
         self.user = user
+        self.isUserGroup = isUserGroup
         self.host = host
         self.operation = operation
         self.isDenial = isDenial
@@ -83,14 +87,12 @@ public struct AccessRule: Hashable, Sendable {
 }
 
 extension AccessRule {
-    private static let userPrefix = "User:"
-
     var acl: KafkaAcl {
         KafkaAcl.with {
             $0.resourceType = resource.number
             $0.resourceName = ByteString(name)
             $0.patternType = isPrefix ? 4 : 3
-            $0.principal = ByteString(Self.userPrefix + user)
+            $0.principal = ByteString((isUserGroup ? "Group:" : "User:") + user)
             $0.host = ByteString(host)
             $0.operation = operation.number
             $0.permissionType = isDenial ? 2 : 3
@@ -117,7 +119,9 @@ extension AccessRule {
         else { return nil }
         self.init(
             resource: type, name: resource.resourceName.description, isPrefix: resource.patternType == 4,
-            user: acl.principal.dropFirst(Self.userPrefix.utf8.count).description, host: acl.host.description,
+            user: acl.principal.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).last?.description
+                ?? "",
+            isUserGroup: acl.principal.hasPrefix("Group:"), host: acl.host.description,
             operation: operation,
             isDenial: acl.permissionType == 2)
     }

@@ -69,11 +69,39 @@ extension BrokerConnection {
                     default: "refused authentication with \(name)"
                     }
                 try choice.errorCode.check("\(address) \(problem)")
+                if credentials.mechanism == .oauthBearer { return logInByToken(credentials, password, done) }
                 guard credentials.mechanism == .plain else { return logInByScram(credentials, password, done) }
                 authenticate(ByteSlice(utf8: "\0\(credentials.user)\0\(password)"), credentials, done) { _ in
                     done(.success(()))
                 }
             }
+        }
+    }
+
+    /// Sends an OAuth token (KIP-255), and plans its renewal (KIP-368).
+    private func logInByToken(_ credentials: SASLCredentials, _ token: String, _ done: @escaping Completion<Void>) {
+        let message = ByteSlice(utf8: "n,,\u{1}auth=Bearer \(token)\u{1}\u{1}")
+        send(SaslAuthenticateRequest.with { $0.authBytes = message }, SaslAuthenticateResponse.self) { [self] result in
+            result.then(done) { response in
+                // Kafka sends its refusal as a challenge (RFC 7628, section 3.2.2).
+                let code: KafkaErrorCode = response.authBytes.isEmpty ? response.errorCode : .saslAuthenticationFailed
+                try code.check("\(address) refused the OAuth token; the broker's log has the reason")
+                if response.sessionLifetimeMs > 0 {
+                    renewal.schedule(replacing: token, within: .milliseconds(response.sessionLifetimeMs)) { [self] in
+                        renew(credentials, $0)
+                    }
+                }
+                done(.success(()))
+            }
+        }
+    }
+
+    private func renew(_ credentials: SASLCredentials, _ token: String) {
+        afterRenewal = []
+        logIn(credentials, token) { [self] result in
+            // The requests are tried again on a new connection, whose login reports a lasting refusal.
+            if let error = result.error { onFailure(.lost(error.description)) }
+            for request in afterRenewal.take() ?? [] { request() }
         }
     }
 

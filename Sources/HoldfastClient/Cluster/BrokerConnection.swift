@@ -26,6 +26,9 @@ package final class BrokerConnection: StreamHandler {
     private var hasSent = false
     private var timer: ClientTimer?
     private var cancelPassword: (() -> Void)?
+    let renewal: TokenRenewal
+    /// Requests that wait for the renewal of the token; nil if none is in flight. Kafka allows no other request then.
+    var afterRenewal: [() -> Void]?
     /// Time since which the oldest request waits for bytes.
     private var waitingSince = Instant.zero
     private var throttledUntil = Instant.zero
@@ -43,6 +46,7 @@ package final class BrokerConnection: StreamHandler {
     init(_ engine: ClientEngine, _ address: BrokerAddress) {
         self.engine = engine
         self.address = address
+        renewal = TokenRenewal(engine)
         assembler = FrameAssembler(maximumFrame: max(engine.settings.maximumResponseBytes, 1))
         clientID = ByteSlice(utf8: engine.settings.clientID)
         guard let credentials = engine.settings.credentials else {
@@ -100,6 +104,10 @@ package final class BrokerConnection: StreamHandler {
             engine.after(.zero) { completion(.success(response)) }
             return
         }
+        if afterRenewal != nil, Request.apiKey != .saslHandshake, Request.apiKey != .saslAuthenticate {
+            afterRenewal?.append { [self] in send(request, type, extraWait: extraWait, size: size, completion) }
+            return
+        }
         guard let version = write(request, size, completion) else { return }
         let key = Request.apiKey
         pending.append(
@@ -126,6 +134,10 @@ package final class BrokerConnection: StreamHandler {
 
     /// Sends a request that has no response. It is complete when the operating system has its bytes.
     func sendUnconfirmed(_ request: some KafkaRequestBody, size: Int, _ completion: @escaping Completion<Void>) {
+        if afterRenewal != nil {
+            afterRenewal?.append { [self] in sendUnconfirmed(request, size: size, completion) }
+            return
+        }
         guard write(request, size, completion) != nil else { return }
         unconfirmed.append(completion)
         watch()
@@ -226,6 +238,7 @@ package final class BrokerConnection: StreamHandler {
         isReady = false
         timer?.cancel()
         cancelPassword.take()?()
+        renewal.cancel()
         stream.take()?.close()
         for request in pending.takeAll() { request.completion(.failure(error.with(mayBeStored: true))) }
         for completion in exchange(&unconfirmed, with: []) { completion(.failure(error.with(mayBeStored: true))) }

@@ -21,6 +21,7 @@ package final class AMQPConnection: StreamHandler {
     private var timer: ClientTimer?
     private var cancelPassword: (() -> Void)?
     private var password = "guest"
+    private let renewal: TokenRenewal
     private var isGreeted = false
     private var isDrained = true
     /// Number of half heartbeat intervals since the last received byte.
@@ -38,12 +39,14 @@ package final class AMQPConnection: StreamHandler {
     init(_ engine: ClientEngine, _ address: BrokerAddress) {
         self.engine = engine
         self.address = address
+        renewal = TokenRenewal(engine)
         guard let credentials = engine.settings.credentials else {
             open()
             return
         }
         let isProtected = engine.settings.tls != nil || address.isLoopback
-        guard isProtected || credentials.mechanism == .plain || engine.settings.allowsClearAMQPPassword else {
+        let isClearAnyway = credentials.mechanism == .plain || credentials.mechanism == .oauthBearer
+        guard isProtected || isClearAnyway || engine.settings.allowsClearAMQPPassword else {
             let problem = "AMQP authentication would send the password in cleartext to \(address)"
             failure = HoldfastError(.invalidArgument, "\(problem); use TLS, or set allowsClearAMQPPassword")
             return
@@ -168,6 +171,7 @@ package final class AMQPConnection: StreamHandler {
             isReady = true
             timer?.cancel()
             scheduleHeartbeat()
+            renewLater()
             engine.emit(.connected, "connected to \(address)", ["broker": address.description])
             notifyWaiters()
         // The node may be cut off, while the other nodes serve.
@@ -176,6 +180,7 @@ package final class AMQPConnection: StreamHandler {
             blockage = .temporary("the cluster is not accepting messages: \(reason)")
             engine.emit(.throttled, "\(address) is not accepting messages: \(reason)", ["broker": address.description])
         case .connectionUnblocked: blockage = nil
+        case .updateSecretOk where isReady: renewLater()
         case .connectionClose(let reply):
             let code = ReplyCode(rawValue: reply.code)
             let text = "\(address): \(reply.text)"
@@ -199,7 +204,8 @@ package final class AMQPConnection: StreamHandler {
         if isHoldfast { engine.clusterID = cluster?.description }
         let user = engine.settings.credentials?.user
         let usesCertificate = user == nil && mechanisms.split(separator: " ").contains("EXTERNAL")
-        let secret = ByteString("\0\(user ?? "guest")\0\(exchange(&password, with: ""))")
+        let secret = ByteString("\0\(user ?? "guest")\0\(password)")
+        if engine.settings.credentials?.mechanism != .oauthBearer { password = "" }
         let capabilities: FieldTable = [
             "connection.blocked": .bool(true), "authentication_failure_close": .bool(true),
             "consumer_cancel_notify": .bool(true), "holdfast.delivery_count": .bool(true),
@@ -213,6 +219,15 @@ package final class AMQPConnection: StreamHandler {
                 locale: "en_US"))
     }
 
+    /// Plans the renewal of an OAuth token. AMQP does not tell when a token expires, so the client reads it there.
+    private func renewLater() {
+        guard let lifetime = renewal.lifetime(of: password) else { return }
+        renewal.schedule(replacing: password, within: lifetime) { [self] token in
+            password = token
+            send(.updateSecret(secret: ByteString(token), reason: "renewal"))
+        }
+    }
+
     package func onFailure(_ cause: HoldfastError) {
         guard failure == nil else { return }
         let hint = isGreeted ? "" : "; it may not be an AMQP port"
@@ -223,6 +238,7 @@ package final class AMQPConnection: StreamHandler {
         engine.failedAMQP.insert(address)
         timer?.cancel()
         cancelPassword.take()?()
+        renewal.cancel()
         stream.take()?.close()
         for (_, channel) in exchange(&channels, with: [:]).sorted(by: { $0.key < $1.key }) {
             channel.end(error.with(mayBeStored: true))

@@ -43,6 +43,13 @@ package struct AdminCaller {
         authority = .user(hub.users.permissions(of: user, at: host, listener: Self.listener))
     }
 
+    /// The user of an OAuth token.
+    package init(user: ByteString, groups: UserGroups, host: ByteString, _ hub: GatewayHub) {
+        name = user
+        self.host = host
+        authority = .user(hub.users.permissions(of: user, in: groups, at: host, listener: Self.listener))
+    }
+
     /// This caller, free of all access rules.
     package var unlimited: AdminCaller {
         var caller = self
@@ -100,10 +107,12 @@ package struct AdminCaller {
             switch authority {
             case .nothing: "nothing"
             case .unlimited: "unlimited"
-            case .user: "user"
+            case .user(let permissions): permissions.client.groups == nil ? "user" : "token"
             case .anonymous: "anonymous"
             }
-        let document: Document = ["path": path, "name": name, "host": host, "authority": kind]
+        // Escapes could make the names of groups longer than a forwarded path may be.
+        let groups = permissions?.client.groups?.names.map { Base64URL.encode(ByteSlice($0)) }
+        let document: Document = ["path": path, "name": name, "host": host, "authority": kind, "groups": groups]
         return "\(Self.forwardingPrefix)\(document.jsonValue.encoded)"
     }
 
@@ -118,6 +127,10 @@ package struct AdminCaller {
         case "unlimited": caller = caller.unlimited
         case "anonymous": caller = caller.anonymous(hub)
         case "user" where hub.broker.users.contains(caller.name): break
+        case "token":
+            let names = fields.take("groups")?.elements.compactMap { $0.name.flatMap(Base64URL.decode) } ?? []
+            caller = AdminCaller(
+                user: caller.name, groups: UserGroups(names.map { ByteString($0) }), host: caller.host, hub)
         default: throw .authenticationFailed
         }
         return (caller, try fields.required("path"))
@@ -127,4 +140,6 @@ package struct AdminCaller {
 extension AdminError {
     package static let authenticationFailed = AdminError(
         401, "authentication-failed", "the name or password is wrong, or the session has ended")
+    package static let tokenRefused = AdminError(401, "authentication-failed", "the OAuth token was refused")
+    package static let tokenUnchecked = AdminError(503, "not-ready", TokenLogins.unknownReason)
 }

@@ -19,10 +19,13 @@ package struct AccessConfiguration: Sendable {
     /// Path of the file with the first users, permissions and queues.
     package let definitionsFile: String?
     package let firstUser: FirstUser?
+    /// Nil unless clients can log in with OAuth tokens.
+    package let oauth: OAuthConfiguration?
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         settings = try Self.settings(values)
         firstUser = try values.firstUserText.map(FirstUser.init)
+        oauth = try OAuthConfiguration(values)
         definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
         let named = try NamedListener.all(in: values)
@@ -92,6 +95,10 @@ package struct AccessConfiguration: Sendable {
         for text in try values.optionalText("super-users")?.split(separator: ";") ?? [] {
             guard let principal = Principal(parsing: ByteString(text.utf8)), !principal.name.isEmpty else {
                 throw ConfigurationError("super-users: '\(text)' is not User:NAME")
+            }
+            // No deny rule could lock such a user out.
+            guard Principal.reservation(ofUser: principal.name) == nil else {
+                throw ConfigurationError("super-users: '\(text)' is the user of an OAuth token; give it ACLs instead")
             }
             settings.superUsers.insert(principal)
         }

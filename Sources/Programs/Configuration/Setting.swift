@@ -27,7 +27,8 @@ package struct Setting: Sendable {
         var list: [(title: String, settings: [Setting])] = [("Identity and peers", identity)]
         for type in Protocols.all { list.append((type.title, type.listenerSettings + type.featureSettings)) }
         list += [
-            ("Connections and memory", connections), ("Security", security), ("Admin port and monitoring", monitoring),
+            ("Connections and memory", connections), ("Security", security), ("OAuth", OAuthConfiguration.settings),
+            ("Admin port and monitoring", monitoring),
             ("Storage", storage), ("Object storage", bucket), ("Backup and tiered storage", backup), ("Shards", shards),
             ("Testing", testing),
         ]

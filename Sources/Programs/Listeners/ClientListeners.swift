@@ -167,7 +167,11 @@ package final class ClientListeners {
         var reason = "a rule gives the name ANONYMOUS"
         do {
             let user = ByteString(try subjects.user(of: subject))
-            if user != Principal.anonymous.name { return user }
+            if let reservation = Principal.reservation(ofUser: user) {
+                reason = reservation
+            } else if user != Principal.anonymous.name {
+                return user
+            }
         } catch {
             reason = error.description
         }

@@ -13,6 +13,12 @@ import HoldfastSystemIO
 
 /// Ports of RabbitMQ's management HTTP API. They check origin and credentials, and limit the requests that run at once.
 package final class ManagementPort: AdminHandler {
+    private enum Login {
+        case guest
+        case password(PasswordProof)
+        case token(VerifiedToken)
+    }
+
     static let listenerName = "management"
     /// Some clients, such as Perl's LWP in the Nagios checks, send their password only to this realm.
     private static let realm = "RabbitMQ Management"
@@ -62,6 +68,7 @@ package final class ManagementPort: AdminHandler {
         http.maximumConnections = min(max((ProcessMetrics.descriptorLimit ?? 0) / 32, 16), 512)
         http.isExtended = true
         http.adoptsConnections = files != nil
+        http.allowTokens(of: hub)
         let listener = ClientListener(name: Self.listenerName, usesTLS: files != nil)
         let server: HTTPServer
         do {
@@ -119,10 +126,15 @@ package final class ManagementPort: AdminHandler {
             return send(.text(text, status: request.path == "/" ? 200 : 404), reply)
         }
         let refuseLogin = { [self] in send(Self.authenticationFailed, reply) }
-        guard let credentials = BasicCredentials(request) else { return refuseLogin() }
-        let accept = { [self] in enqueue(request, reply, listener, user: credentials.user, proof: $0) }
+        let basic = BasicCredentials(request)
+        // As in RabbitMQ, a token can also be the password of any name.
+        if let token = authenticator.token(in: request.credentials("bearer") ?? basic.map { ByteString($0.password) }) {
+            return admit(request, reply, listener, token: token)
+        }
+        guard let credentials = basic else { return refuseLogin() }
+        let accept = { [self] in enqueue(request, reply, listener, user: credentials.user, $0) }
         guard settings.needsAuthentication else {
-            if reply.isLocal || settings.allowsRemoteGuests, !request.isProxied { return accept(nil) }
+            if reply.isLocal || settings.allowsRemoteGuests, !request.isProxied { return accept(.guest) }
             return refuse(reply, "guests may not use a proxy, and need amqp-remote-guests on other machines")
         }
         if credentials.isDefault, request.isProxied || adminGuard.checkOrigin(request) != nil {
@@ -131,28 +143,62 @@ package final class ManagementPort: AdminHandler {
         }
         if let error = context.startup?.loginError { return send(error.managementResponse, reply) }
         authenticator.check(credentials, reply) { [self] verdict in
-            if case .accepted(let proof) = verdict { return accept(proof) }
+            if case .accepted(let proof) = verdict { return accept(.password(proof)) }
             if case .unknown = verdict { return send(AdminError.unverifiedRefusal.managementResponse, reply) }
             // The import may still bring the user.
             if let error = api.missingDefinitions { send(error.managementResponse, reply) } else { refuseLogin() }
         }
     }
 
-    /// Starts a request when it is its turn. `proof` is nil for a guest.
+    private func admit(_ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, token: ByteString) {
+        if let error = context.startup?.loginError { return send(error.managementResponse, reply) }
+        authenticator.check(token: token, reply) { [self] verdict in
+            switch verdict {
+            case .accepted(let verified): enqueue(request, reply, listener, user: verified.user, .token(verified))
+            case .refused: send(Self.authenticationFailed, reply)
+            case .unknown: send(AdminError.tokenUnchecked.managementResponse, reply)
+            }
+        }
+    }
+
+    private func permissions(of account: ByteString, _ login: Login, at host: ByteString, _ listener: ClientListener)
+        -> Permissions
+    {
+        guard case .token(let token) = login else {
+            return hub.users.permissions(of: account, at: host, listener: listener)
+        }
+        return hub.users.permissions(of: account, in: token.groups, at: host, listener: listener)
+    }
+
+    /// The caller's tags at this moment. The user of a token has no account, so its tags follow from the ACLs.
+    private func currentTags(_ login: Login, _ permissions: Permissions) -> [ByteString] {
+        let user = permissions.client.user
+        switch login {
+        case .guest: return settings.guestTags
+        case .password(let proof): return hub.users.isCurrent(proof, of: user) ? broker.accounts[user]?.tags ?? [] : []
+        case .token:
+            if permissions.isLockedOut { return [] }
+            // Where missing rules allow everything, a permission does not prove that the operator trusts the user.
+            if hub.users.areOpenToClients { return ["management"] }
+            if permissions.isAdministrator { return ["administrator"] }
+            return permissions.allow(.describe, .cluster, AclResource.clusterName) ? ["monitoring"] : ["management"]
+        }
+    }
+
+    /// Starts a request when it is its turn.
     private func enqueue(
-        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: ByteString, proof: PasswordProof?
+        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: ByteString, _ login: Login
     ) {
         let host = reply.clientHost
-        let account = proof == nil ? "ANONYMOUS" : user
-        let tags = { [self] () -> [ByteString] in
-            guard let proof else { return settings.guestTags }
-            return hub.users.isCurrent(proof, of: user) ? broker.accounts[user]?.tags ?? [] : []
-        }
+        let isGuest = if case .guest = login { true } else { false }
+        let account = isGuest ? "ANONYMOUS" : user
+        let permissions = permissions(of: account, login, at: host, listener)
+        let tags = { [self] in currentTags(login, permissions) }
         var segments = Array(request.segments.dropFirst())
         while segments.last == "" { segments.removeLast() }
         let path = segments.starts(with: ["auth", "hash_password"]) ? "/api/auth/hash_password" : request.path
         var deliver: Responder = { [self] in send($0, reply) }
-        if proof != nil {
+        if !isGuest {
             deliver = verifyingRefusals(orSend: AdminError.unverifiedRefusal.managementResponse, deliver)
         }
         let respond = { [self, segments, deliver] (given: HTTPResponse) in
@@ -172,7 +218,7 @@ package final class ManagementPort: AdminHandler {
             call.http = (request, reply)
             call.user = user
             call.tags = tags()
-            call.permissions = hub.users.permissions(of: account, at: host, listener: listener)
+            call.permissions = permissions
             try api.checkTag(call)
         } catch {
             return respond(error.managementResponse)

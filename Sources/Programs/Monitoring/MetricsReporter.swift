@@ -103,6 +103,7 @@ package final class MetricsReporter: AdminHandler {
         addShardMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
         context.credentials?.addMetrics(to: &page)
+        addTokenMetrics(to: &page)
         context.spool?.addMetrics(to: &page)
         page.histogram(
             "holdfast_loop_turn_seconds", "duration of an event loop iteration", context.loop.turnTimes.snapshot(),

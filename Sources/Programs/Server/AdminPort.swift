@@ -49,6 +49,7 @@ final class AdminPort: HTTPPortMetrics {
         settings.maximumConnections = min(max(affordable, settings.maximumConnections), 512)
         settings.adoptsConnections = context.configuration.trust.adminFiles != nil
         settings.pathLimits = ["\(AdminAPI.prefix)/message/send": 64 << 10]
+        settings.allowTokens(of: context.hub)
         settings.uploadLimit = { [unowned self] head, host in
             if RestoreResource.binaryPaths.contains(where: { head.path == "\(AdminAPI.prefix)\($0)" }) {
                 return mayUpload(head, from: ByteString(host)) ? RestoreResource.maximumBytes : nil

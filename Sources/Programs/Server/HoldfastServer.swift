@@ -82,6 +82,7 @@ package final class HoldfastServer {
             gateways = configuration.access.protocols.map { $0.makeGateway(hub, configuration, logger) }
         }
         try configuration.joinShards(hub, keys: key, loop: loop)
+        try configuration.acceptTokens(hub, disk: disk, loop: loop, logger: logger)
         peers = PeerDirectory(links, node.replica, configuration, logger)
         listeners = try ClientListeners(configuration, gateways, hub, loop, files: queue, logger: logger)
         let context = AdminContext(configuration, logger, loop, hub, peers, listeners)

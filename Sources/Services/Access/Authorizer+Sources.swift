@@ -53,6 +53,6 @@ extension Authorizer {
     /// Whether a user, who need not be connected, has a permission at some host.
     func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         user == .cluster || settings.superUsers.contains(user)
-            || allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))
+            || allows(broker.rules(for: type, name).authorize(operation, by: broker.subject(for: user), at: nil))
     }
 }

@@ -50,8 +50,9 @@ package final class Authorizer {
     package func isAdministrator(_ user: Principal) -> Bool {
         guard settings.isEnforced, user != .cluster, !settings.superUsers.contains(user) else { return true }
         let rules = broker.rules(for: .cluster, AclResource.clusterName)
-        return allows(rules.authorize(.alter, by: user, at: nil))
-            || broker.accounts.hasTag("administrator", user: user.name) && !rules.denies(.alter, by: user, at: "")
+        let subject = broker.subject(for: user)
+        return allows(rules.authorize(.alter, by: subject, at: nil))
+            || broker.accounts.hasTag("administrator", user: user.name) && !rules.denies(.alter, by: subject, at: "")
     }
 
     /// Secret with which a user signs its requests; nil if it has none. Only the check of a login may use it.
@@ -59,10 +60,17 @@ package final class Authorizer {
 
     /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
     package func auditFailedAuthentication(of name: ByteString?, host: ByteString, listener: String, reason: String) {
-        let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
+        let user = name.flatMap { broker.users.contains($0) ? $0 : nil }
+        auditFailedAuthentication(ofKnown: user, host: host, listener: listener, reason: reason)
+    }
+
+    /// Logs a refused login of a user who certainly exists, or of an unknown one if `user` is nil.
+    package func auditFailedAuthentication(
+        ofKnown user: ByteString?, host: ByteString, listener: String, reason: String
+    ) {
         onAudit?(
             AuditEvent(
-                .authenticationFailed, user: user, host: host, listener: listener, action: "log in",
+                .authenticationFailed, user: user ?? "(unknown)", host: host, listener: listener, action: "log in",
                 resource: "the cluster",
                 details: reason))
     }

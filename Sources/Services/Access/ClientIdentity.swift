@@ -34,7 +34,7 @@ package struct ClientIdentity: Hashable, Sendable {
     package let host: ByteString
     /// Listener that the client uses. The client is told the addresses of other nodes' listeners with the same name.
     package let listener: ClientListener
-    /// Password or access key with which the client has logged in; nil if it has used neither.
+    /// Password, access key or token with which the client has logged in; nil if it has used none.
     package let credential: CredentialVersion?
 
     package init(
@@ -57,6 +57,11 @@ package struct ClientIdentity: Hashable, Sendable {
 
     /// Name of the user. Quotas are set for this name.
     package var user: ByteString { principal.name }
+
+    /// Groups of the client's OAuth token; nil if it has no token.
+    package var groups: UserGroups? { if case .token(let groups) = credential { groups } else { nil } }
+
+    var subject: AclSubject { AclSubject(principal, groups: groups ?? UserGroups()) }
 }
 
 extension ClientIdentity: BinaryCodable {

@@ -22,14 +22,15 @@ package enum QueueAction {
 
 extension Permissions {
     /// Whether the client may open a virtual host. A user without an account may: access rules decide each request.
+    /// That does not hold for a token, which the identity provider may issue to anybody in the company.
     package func allowOpening(_ host: ByteString) -> Bool {
-        broker.accounts[client.user] == nil || allowSomething(in: host)
+        client.groups == nil && broker.accounts[client.user] == nil || allowSomething(in: host)
     }
 
     /// Whether the client has a permission in the virtual host, or the access rules allow it something there.
     package func allowSomething(in host: ByteString) -> Bool {
         areUnlimited || authorizer.settings.allowsWithoutACL || permission(in: host) != nil
-            || broker.acls.allowsAnything(in: host, by: client.principal, at: client.host)
+            || broker.acls.allowsAnything(in: host, by: client.subject, at: client.host)
     }
 
     /// Whether an access rule or a virtual host permission allows the action. A deny rule takes precedence over both.
@@ -82,7 +83,7 @@ extension Permissions {
         if areUnlimited { return true }
         guard let own = permission(in: host) else { return false }
         return [own.configure, own.write, own.read].allSatisfy { $0 == ".*" || $0 == "^.*" }
-            && !broker.acls.deniesAnyTopic(to: client.principal, at: client.host)
+            && !broker.acls.deniesAnyTopic(to: client.subject, at: client.host)
     }
 
     /// Whether the queue has this dead-letter target already, and the client may name it again without further

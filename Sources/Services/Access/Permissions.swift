@@ -48,8 +48,8 @@ package final class Permissions {
 
     package var areUnlimited: Bool { isExempt && !isLockedOut }
 
-    /// Whether the client's password or access key was revoked after its login. It then has no permission at all, even
-    /// as a super user. Its connection is closed, too, but a node that was cut off may still have requests from it.
+    /// Whether the client's credential was revoked after its login. It then has no permission at all, even as a super
+    /// user. Its connection is closed, too, but a node that was cut off may still have requests from it.
     package var isLockedOut: Bool {
         guard let credential = client.credential else { return false }
         let index = authorizer.node.replica.accessIndex
@@ -63,7 +63,7 @@ package final class Permissions {
         if isLockedOut { return false }
         if isExempt { return true }
         let isAllowed = decide(Query(operation: operation, type: type, name: name, isAboutDenial: false)) {
-            authorizer.allows($0.authorize($1, by: client.principal, at: client.host))
+            authorizer.allows($0.authorize($1, by: client.subject, at: client.host))
         }
         if !isAllowed, type == .cluster, operation == .alter || operation == .describe {
             // Only an administrator can give this tag. Its holder can set anybody's password, and so get any
@@ -94,7 +94,7 @@ package final class Permissions {
         if isLockedOut { return true }
         if isExempt { return false }
         return decide(Query(operation: operation, type: type, name: name, isAboutDenial: true)) {
-            $0.denies($1, by: client.principal, at: client.host)
+            $0.denies($1, by: client.subject, at: client.host)
         }
     }
 
@@ -169,11 +169,6 @@ package final class Permissions {
     package var allowWritingSomewhere: Bool {
         if isLockedOut { return false }
         if isExempt || authorizer.settings.allowsWithoutACL { return true }
-        return broker.acls.allowsAnyResource(.write, on: .topic, by: client.principal, at: client.host)
+        return broker.acls.allowsAnyResource(.write, on: .topic, by: client.subject, at: client.host)
     }
-}
-
-extension AclResource {
-    /// Name of the only resource of type `cluster`.
-    package static let clusterName: ByteString = "kafka-cluster"
 }

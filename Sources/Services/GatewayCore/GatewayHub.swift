@@ -64,6 +64,9 @@ package final class GatewayHub {
     package let halfMessages: HalfMessages
     package let users: UserOperations
     package let refusals: RefusalVerifier
+    /// Nil unless clients can log in with OAuth tokens.
+    package internal(set) var tokens: TokenLogins?
+    let tokenGroups: TokenGroupRecorder
     private let appender: InternalAppender
     private let deadLetterPermissions: DeadLetterPermissions
 
@@ -114,6 +117,7 @@ package final class GatewayHub {
         refusals = RefusalVerifier(node: node, proxy: proxy, timeout: settings.outageTimeout)
         users = UserOperations(
             node: node, authorizer: authorizer, proposer: proposer, proxy: proxy, refusals: refusals, metrics: metrics)
+        tokenGroups = TokenGroupRecorder(replica: replica, proxy: proxy, proposer: proposer)
         deadLetterPermissions = DeadLetterPermissions(replica: replica, authorizer: authorizer)
 
         proxy.serveTopicCalls(topics: topics, authorizer: authorizer)
@@ -258,6 +262,7 @@ package final class GatewayHub {
         proposer.abandon()
         forwarder.abandon()
         refusals.abandon()
+        tokens?.keys.abandon()
         proxy.abandon()
         appender.abandon()
         halfMessages.abandon()
@@ -300,6 +305,7 @@ package final class GatewayHub {
         waiting.unmute(now: now)
         rateQuotas.removeIdle(now: now)
         expireLogins(now: now)
+        tickTokens(now: now)
         limits.tick(self, now: now)
         shards?.tick(now: now, timeWithoutLeader: timeWithoutLeader)
     }

@@ -3,7 +3,7 @@ import HoldfastPorts
 import HoldfastSystemIO
 import Synchronization
 
-/// Sends GET requests for an event loop, without a proxy. It has one thread, which ends when the getter is released.
+/// Sends GET requests for an event loop. It has one thread, which ends when the getter is released.
 package final class HTTPGetter {
     /// The error is `refused` if the server's certificate is not trusted, and otherwise `unreachable`.
     package typealias Outcome = Result<(status: Int, body: ByteSlice), ObjectStoreError>
@@ -77,12 +77,14 @@ package final class HTTPGetter {
     }
 
     /// Starts a request. `origin` has scheme, host and port, and `target` the escaped path and query. A body above
-    /// `maximumBytes` fails the request. `done` runs once, on the event loop.
+    /// `maximumBytes` fails the request. `done` runs once, on the event loop. With `allowsProxy`, libcurl's
+    /// environment variables apply.
     package func get(
-        origin: String, target: String, headers: [String], maximumBytes: Int, done: @escaping (Outcome) -> Void
+        origin: String, target: String, headers: [String], maximumBytes: Int, allowsProxy: Bool = false,
+        done: @escaping (Outcome) -> Void
     ) {
         var call = HTTPCall(origin: origin, target: target, headers: headers, maximumBytes: maximumBytes)
-        call.avoidsProxy = true
+        call.avoidsProxy = !allowsProxy
         call.timeLimit = Self.timeLimit
         call.authoritySetting = authoritySetting
         lastToken += 1

@@ -25,7 +25,7 @@ struct AclTests {
     private func verdict(
         _ table: AclTable, _ operation: AclOperation, _ name: ByteString, by user: ByteString, at host: ByteString = "h"
     ) -> AclTable.Decision {
-        table.authorize(operation, on: .topic, name, by: .user(user), at: host)
+        table.authorize(operation, on: .topic, name, by: AclSubject(.user(user)), at: host)
     }
 
     @Test(arguments: [UInt64](1...20)) func theSearchFindsExactlyTheCoveringPrefixes(seed: UInt64) {
@@ -82,10 +82,10 @@ struct AclTests {
 
     @Test func aPermissionOnSomeResourceIsFound() {
         var table = table(binding("t", "a", .write), binding("u", "b", .write), binding("g", "c", .write, type: .group))
-        let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: .user($0), at: "h") }
+        let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: AclSubject(.user($0)), at: "h") }
         #expect(mayWrite("a") && mayWrite("b") && !mayWrite("c"))
         table.add([binding("t", "a", .write, isDenial: true)], index: 2)
-        #expect(!table.allowsAnyResource(.write, on: .topic, by: .user("a"), at: "h"))
+        #expect(!table.allowsAnyResource(.write, on: .topic, by: AclSubject(.user("a")), at: "h"))
     }
 
     /// Compares the table with a naive reading of the rules.

@@ -183,6 +183,7 @@ struct CommandCodingTests {
         .accounts(.setPermission(VirtualHostPermission(user: "u", host: "/", configure: "c", write: "w", read: ""))),
         .accounts(.deletePermission(user: "u", host: "/")), .imports(.begin(number: 1, steps: 2, plan: ByteSlice([3]))),
         .imports(.advance(steps: 1, bytes: 2, failures: ["f"])), .imports(.setPolicies("/", [])),
+        .accounts(.setGroups(user: "oauth:é", UserGroups(["a", "b"]))),
         .subscriptions(.start(group: "é", topic: 1, .rocketMQ, offsets: [2, nil], resets: true)),
         .subscriptions(.delete(group: "g", topics: [1, 2])), .queues(.update(withSubscriptions)),
         .topics(.create(name: "auto", id: TopicID(high: 2, low: 2), partitionCount: 1, configs: [], isAutomatic: true)),

@@ -15,7 +15,8 @@ struct MessageFormatTests {
         let calls: [any LeaderCall.Type] = [
             AllocateProducerCall.self, AppliedIndexCall.self, CancelTakeCall.self, CompleteCredentialsCall.self,
             ConsumerAnswerCall.self, CopiesCall.self, DeclareInternalCall.self, FollowerReadsCall.self, NameQuery.self,
-            ProducerGroupsCall.self, ReportClientsCall.self, ReportFlowsCall.self, SumFlowsCall.self,
+            ProducerGroupsCall.self, RecordGroupsCall.self, ReportClientsCall.self, ReportFlowsCall.self,
+            SumFlowsCall.self,
             TopicExistsCall.self, UndeliveredCheckCall.self,
         ]
         let clientCalls: [any ClientCall.Type] = [

@@ -366,7 +366,7 @@ import Testing
         let two = try Peer(loop, 2)
         two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: closedPort.number)])
         let version = try answer(loop, two, hello(1, 2, version: 7))
-        let reason = "builds of Holdfast with the protocol versions 7 and 20 cannot form a cluster"
+        let reason = "builds of Holdfast with the protocol versions 7 and 21 cannot form a cluster"
         #expect(version.handshake == .refusal(reason + "; run the same build on all nodes"))
         let malformed = try answer(loop, two, framed(Array(hello(1, 2)[4...20])))
         guard case .refusal(let reason) = malformed.handshake else {

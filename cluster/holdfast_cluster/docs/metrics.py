@@ -23,6 +23,7 @@ SECTIONS = [
      "snapshots|unflushed|verified|write", ""),
     ("Clients and quotas", "discarded|dropped|late|rate|resource|unread", ""),
     ("Security", "acls|audit|certificate|cluster_keys|permissions|refused|reload|unproven", ""),
+    ("OAuth", "oauth", "Reported only if `oauth-issuer` is set."),
     ("Topics", "topic|in_|out_", "At most `metrics-max-topics` topics have their own series."),
     ("Consumer groups", "group|subscriptions", "At most `metrics-max-groups` groups have their own series."),
     ("Queues", "queue|expiry|import|policies|vhosts", "At most `metrics-max-queues` queues have their own series; "
@@ -43,7 +44,7 @@ SHARD_SIZES = (2, 1)
 
 
 def enable_features(shard, cluster):
-    """Gives shard 0 a certificate and a bucket before it starts. The bucket does not have to be reachable."""
+    """Gives shard 0 a certificate, a bucket and an identity provider before it starts. They need not be reachable."""
     if shard != 0:
         return
     folder = cluster.directory
@@ -56,6 +57,12 @@ def enable_features(shard, cluster):
         "--object-store=s3://docs/metrics",
         "--object-store-endpoint=http://127.0.0.1:1",
         f"--object-store-key-file={folder}/credentials",
+        "--oauth-issuer=http://127.0.0.1:1",
+        "--oauth-audience=docs",
+        "--plain-listener=true",
+        "--amqp-authentication=false",
+        "--rocketmq-authentication=false",
+        "--admin-open-reads=true",
         # A failover would change which node reports the metrics of the leader.
         "--election-ms=1000",
     ]

@@ -10,7 +10,7 @@ HELLO, WELCOME, REFUSAL, CHALLENGE, PROOF = range(1, 6)
 
 
 def frame(kind, body):
-    return b"HFPL" + struct.pack(">BH", kind, 20) + body
+    return b"HFPL" + struct.pack(">BH", kind, 21) + body
 
 
 def ask(link, sent=None):

@@ -6,6 +6,7 @@ struct AccessTable: Sendable {
     var keys = NameTable<AccessKey>()
     var epochs = NameTable<LoginEpoch>()
     var accounts = AccountTable()
+    var tokenUsers = TokenUsers()
 
     mutating func apply(_ command: AccessCommand, index: UInt64) -> ApplyResult {
         switch command {

@@ -11,12 +11,15 @@ package enum AccountCommand: Equatable, Sendable {
     /// Does nothing if the user does not exist.
     case setPermission(VirtualHostPermission)
     case deletePermission(user: ByteString, host: ByteString)
+    /// Records the groups of a user's latest OAuth token.
+    case setGroups(user: ByteString, UserGroups)
 }
 
 extension AccountCommand {
     enum Kind: UInt8 {
         case set = 110
         case delete, completeCredentials, setPermission, deletePermission
+        case setGroups = 118
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -26,6 +29,7 @@ extension AccountCommand {
         case .completeCredentials(let user, let list): writer.command(Kind.completeCredentials, user, list)
         case .setPermission(let permission): writer.command(Kind.setPermission, permission)
         case .deletePermission(let user, let host): writer.command(Kind.deletePermission, user, ShortName(host))
+        case .setGroups(let user, let groups): writer.command(Kind.setGroups, user, groups)
         }
     }
 
@@ -38,6 +42,7 @@ extension AccountCommand {
             case .completeCredentials: .completeCredentials(user: try reader.read(), try reader.read())
             case .setPermission: .setPermission(try reader.read())
             case .deletePermission: .deletePermission(user: try reader.read(), host: try reader.shortString())
+            case .setGroups: .setGroups(user: try reader.read(), try reader.read())
             }
     }
 }

@@ -96,6 +96,7 @@ extension AccessTable {
             }
         case .setPermission(let permission): if users.contains(permission.user) { return accounts.set(permission) }
         case .deletePermission(let user, let host): accounts.removePermission(of: user, in: host)
+        case .setGroups(let user, let groups): tokenUsers.set(groups, of: user, index: index)
         }
         return .done
     }

@@ -37,3 +37,8 @@ package struct AclResource: Hashable, Sendable {
         return name < other.name
     }
 }
+
+extension AclResource {
+    /// Name of the only resource of type `cluster`.
+    package static let clusterName: ByteString = "kafka-cluster"
+}

@@ -28,12 +28,12 @@ package enum AclOperation: UInt8, CaseIterable, Sendable {
     }
 }
 
-/// Allows or denies an operation to one user or to all users.
+/// Allows or denies an operation to one user, to a group of users, or to all users.
 package struct AclRule: Hashable, Sendable {
     /// Value of `host` that stands for all addresses.
     package static let wildcardHost: ByteString = "*"
 
-    /// The user, or `Principal.everyone`.
+    /// The user, the group, or `Principal.everyone`.
     package let principal: Principal
     /// IP address of the client, or `wildcardHost`.
     package let host: ByteString
@@ -49,9 +49,8 @@ package struct AclRule: Hashable, Sendable {
 
     func denies(_ other: AclOperation) -> Bool { isDenial && (operation == .all || operation == other) }
 
-    func matches(_ principal: Principal, at host: ByteString) -> Bool {
-        (self.principal == principal || self.principal == .everyone)
-            && (self.host == host || self.host == Self.wildcardHost)
+    func matches(_ subject: AclSubject, at host: ByteString) -> Bool {
+        subject.includes(principal) && (self.host == host || self.host == Self.wildcardHost)
     }
 
     func precedes(_ other: AclRule) -> Bool {

@@ -7,12 +7,16 @@ package struct AclTable: Sendable {
         /// Rules for the resource, sorted, without duplicates; never empty.
         package internal(set) var rules: [AclRule]
 
-        /// Whether a rule for `principal` or for all users passes `test`. A resource can have rules for many users.
-        fileprivate func hasRule(for principal: Principal, where test: (AclRule) -> Bool) -> Bool {
-            func search(_ user: Principal) -> Bool {
-                rules[rules.lowerBound { $0.principal < user }...].prefix { $0.principal == user }.contains(where: test)
-            }
-            return search(principal) || search(.everyone)
+        /// Whether a rule that applies to `subject` passes `test`. A resource can have rules for many users.
+        fileprivate func hasRule(for subject: AclSubject, where test: (AclRule) -> Bool) -> Bool {
+            func search(_ principal: Principal) -> Bool { rules(for: principal).contains(where: test) }
+            if search(subject.user) || search(.everyone) { return true }
+            // The rules for groups sort last.
+            return rules.last?.principal.kind == .group && subject.groups.names.contains { search(.init(.group, $0)) }
+        }
+
+        fileprivate func rules(for principal: Principal) -> ArraySlice<AclRule> {
+            rules[rules.lowerBound { $0.principal < principal }...].prefix { $0.principal == principal }
         }
     }
 
@@ -72,20 +76,20 @@ extension AclTable {
 
         /// Authorizes an operation. A deny rule takes precedence over all allow rules (KIP-11). If `host` is nil, allow
         /// rules count for any host, and deny rules count only if they are for all hosts.
-        package func authorize(_ operation: AclOperation, by principal: Principal, at host: ByteString?) -> Decision {
-            if denies(operation, by: principal, at: host ?? "") { return .denied }
+        package func authorize(_ operation: AclOperation, by subject: AclSubject, at host: ByteString?) -> Decision {
+            if denies(operation, by: subject, at: host ?? "") { return .denied }
             let isAllowed = entries.contains { entry in
-                entry.hasRule(for: principal) {
-                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host ?? $0.host)
+                entry.hasRule(for: subject) {
+                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(subject, at: host ?? $0.host)
                 }
             }
             return isAllowed ? .allowed : entries.isEmpty ? .withoutACL : .denied
         }
 
         /// True if a deny rule matches the operation. Unlike in `authorize`, the lack of an allow rule is not a denial.
-        package func denies(_ operation: AclOperation, by principal: Principal, at host: ByteString) -> Bool {
+        package func denies(_ operation: AclOperation, by subject: AclSubject, at host: ByteString) -> Bool {
             entries.contains {
-                $0.hasRule(for: principal) { $0.denies(operation) && $0.matches(principal, at: host) }
+                $0.hasRule(for: subject) { $0.denies(operation) && $0.matches(subject, at: host) }
             }
         }
     }
@@ -93,35 +97,35 @@ extension AclTable {
     /// Authorizes an operation by the rules that cover `name`. Client requests use `Broker.rules(for:_:)` instead,
     /// which also gives a dead-letter queue the rules of its source queue.
     func authorize(
-        _ operation: AclOperation, on type: AclResourceType, _ name: ByteString, by principal: Principal,
+        _ operation: AclOperation, on type: AclResourceType, _ name: ByteString, by subject: AclSubject,
         at host: ByteString
     ) -> Decision {
-        Rules(entries: entries(about: type, name)).authorize(operation, by: principal, at: host)
+        Rules(entries: entries(about: type, name)).authorize(operation, by: subject, at: host)
     }
 
-    /// True if the rules allow `principal` the operation for at least one resource of this type.
+    /// True if the rules allow `subject` the operation for at least one resource of this type.
     package func allowsAnyResource(
-        _ operation: AclOperation, on type: AclResourceType, by principal: Principal, at host: ByteString
+        _ operation: AclOperation, on type: AclResourceType, by subject: AclSubject, at host: ByteString
     ) -> Bool {
         entries.contains { entry in
             entry.resource.type == type
                 && entry.rules.contains {
-                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(principal, at: host)
+                    !$0.isDenial && $0.operation.implies(operation) && $0.matches(subject, at: host)
                 }
-                && authorize(operation, on: type, entry.resource.name, by: principal, at: host) == .allowed
+                && authorize(operation, on: type, entry.resource.name, by: subject, at: host) == .allowed
         }
     }
 
-    /// True if an allow rule for `principal` can cover a queue or an exchange of the virtual host.
-    package func allowsAnything(in virtualHost: ByteString, by principal: Principal, at host: ByteString) -> Bool {
+    /// True if an allow rule for `subject` can cover a queue or an exchange of the virtual host.
+    package func allowsAnything(in virtualHost: ByteString, by subject: AclSubject, at host: ByteString) -> Bool {
         // A denial of everything leaves nothing of any allow rule.
-        if Rules(entries: entries(about: .topic, AclResource.any)).denies(.all, by: principal, at: host) {
+        if Rules(entries: entries(about: .topic, AclResource.any)).denies(.all, by: subject, at: host) {
             return false
         }
         let prefix = QueueName(host: virtualHost, name: "").topicName
         return entries.contains { entry in
             guard entry.resource.type == .topic,
-                entry.rules.contains(where: { !$0.isDenial && $0.matches(principal, at: host) })
+                entry.rules.contains(where: { !$0.isDenial && $0.matches(subject, at: host) })
             else { return false }
             let name = entry.resource.name
             if prefix.isEmpty { return !name.contains(ascii: "/") }
@@ -129,10 +133,17 @@ extension AclTable {
         }
     }
 
-    /// True if a deny rule for `principal` covers some topic, queue or exchange.
-    package func deniesAnyTopic(to principal: Principal, at host: ByteString) -> Bool {
+    /// True if a deny rule for `subject` covers some topic, queue or exchange.
+    package func deniesAnyTopic(to subject: AclSubject, at host: ByteString) -> Bool {
         entries.contains {
-            $0.resource.type == .topic && $0.rules.contains { $0.isDenial && $0.matches(principal, at: host) }
+            $0.resource.type == .topic && $0.rules.contains { $0.isDenial && $0.matches(subject, at: host) }
+        }
+    }
+
+    /// True if a rule for exactly this user denies all operations on the cluster, at all hosts.
+    func deniesCluster(to user: Principal) -> Bool {
+        entries(about: .cluster, AclResource.clusterName).contains { entry in
+            entry.rules(for: user).contains { $0.denies(.all) && $0.host == AclRule.wildcardHost }
         }
     }
 

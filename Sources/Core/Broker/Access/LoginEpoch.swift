@@ -39,18 +39,30 @@ package enum CredentialVersion: Hashable, Sendable {
     /// `epoch` is `LoginEpoch.index`.
     case password(epoch: UInt64)
     case accessKey(checksum: UInt32)
+    /// An OAuth token. Only the node with the client's socket knows when it expires.
+    case token(UserGroups)
 }
 
 extension CredentialVersion: BinaryCodable {
+    private enum Tag: UInt8, BinaryCodable {
+        case password, accessKey, token
+    }
+
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .password(let epoch): writer.write(false, epoch)
-        case .accessKey(let checksum): writer.write(true, checksum)
+        case .password(let epoch): writer.write(Tag.password, epoch)
+        case .accessKey(let checksum): writer.write(Tag.accessKey, checksum)
+        case .token(let groups): writer.write(Tag.token, groups)
         }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self = try reader.read() as Bool ? .accessKey(checksum: try reader.read()) : .password(epoch: try reader.read())
+        self =
+            switch try reader.read() as Tag {
+            case .password: .password(epoch: try reader.read())
+            case .accessKey: .accessKey(checksum: try reader.read())
+            case .token: .token(try reader.read())
+            }
     }
 }
 
@@ -70,6 +82,8 @@ extension Broker {
         switch credential {
         case .password: credential == passwordVersion(of: user)
         case .accessKey: credential == accessKeyVersion(of: user)
+        // An identity provider cannot take a token back, so the operator needs one rule that does.
+        case .token: !acls.deniesCluster(to: .user(user))
         }
     }
 }

@@ -7,6 +7,8 @@ package struct Principal: Hashable, Comparable, Sendable {
         case user
         /// The cluster itself, and its operator. No access rule names it.
         case cluster
+        /// All users whose OAuth token lists this group. It occurs only in access rules.
+        case group
     }
 
     /// An unauthenticated client.
@@ -16,7 +18,12 @@ package struct Principal: Hashable, Comparable, Sendable {
     /// All users, in an access rule.
     package static let everyone = user("*")
 
+    /// Start of the name of each user of an OAuth token. No other user may have such a name, so the identity provider
+    /// cannot issue a token for a user with a password or a certificate.
+    package static let tokenPrefix: ByteString = "oauth:"
+
     private static let userPrefix: ByteString = "User:"
+    private static let groupPrefix: ByteString = "Group:"
 
     package let kind: Kind
     package let name: ByteString
@@ -37,8 +44,28 @@ package struct Principal: Hashable, Comparable, Sendable {
         self = .user(text.dropFirst(Self.userPrefix.count))
     }
 
+    /// Parses "User:NAME" or "Group:NAME"; nil for any other text.
+    package init?(inRule text: ByteString) {
+        guard text.hasPrefix(Self.groupPrefix) else {
+            self.init(parsing: text)
+            return
+        }
+        self.init(.group, text.dropFirst(Self.groupPrefix.count))
+    }
+
     /// The principal in Kafka's form, such as "User:NAME".
-    package var text: ByteString { kind == .user ? "\(Self.userPrefix)\(name)" : "the operator" }
+    package var text: ByteString {
+        switch kind {
+        case .user: "\(Self.userPrefix)\(name)"
+        case .group: "\(Self.groupPrefix)\(name)"
+        case .cluster: "the operator"
+        }
+    }
+
+    /// Reason why no user with a password or a certificate may have `name`; nil if one may.
+    package static func reservation(ofUser name: ByteString) -> String? {
+        name.hasPrefix(tokenPrefix) ? "names that start with '\(tokenPrefix)' are reserved for OAuth tokens" : nil
+    }
 
     package static func < (left: Self, right: Self) -> Bool {
         left.kind == right.kind ? left.name < right.name : left.kind.rawValue < right.kind.rawValue

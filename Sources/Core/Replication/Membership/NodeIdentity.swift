@@ -7,7 +7,7 @@ import HoldfastRaft
 /// u32, initial membership, incarnation u64, CRC-32C of all before it.
 package struct NodeIdentity: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_4944
-    private static let version: UInt32 = 8
+    private static let version: UInt32 = 9
     /// Field name in the `DecodeError` for an intact identity file with an unknown version.
     static let versionField = "identity version"
 

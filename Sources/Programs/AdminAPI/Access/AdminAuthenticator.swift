@@ -6,7 +6,7 @@ import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastSystemIO
 
-/// Finds the user of a request to the admin port, by a password or by a session.
+/// Finds the user of a request to the admin port, by a password, a session or an OAuth token.
 package final class AdminAuthenticator: AdminHandler {
     package let context: AdminContext
     private let keys: KeyRing?
@@ -21,8 +21,11 @@ package final class AdminAuthenticator: AdminHandler {
     /// Whether the request claims to come from a user. Probes and the web UI's files ignore such a claim. So does a
     /// node without a key, because it allows no changes.
     package func applies(to request: HTTPRequest) -> Bool {
-        (request.credentials("basic") != nil || request.credentials("bearer")?.hasPrefix(SessionToken.prefix) == true)
-            && keys != nil && !AdminGuard.probes.contains(request.path) && !WebUIFiles.has(request.path)
+        let bearer = request.credentials("bearer")
+        let hasLogin =
+            request.credentials("basic") != nil || bearer?.hasPrefix(SessionToken.prefix) == true
+            || passwords.token(in: bearer) != nil
+        return hasLogin && keys != nil && !AdminGuard.probes.contains(request.path) && !WebUIFiles.has(request.path)
     }
 
     /// The caller, if it is known without a comparison of passwords.
@@ -31,6 +34,7 @@ package final class AdminAuthenticator: AdminHandler {
             return passwords.cachedProof(of: credentials, from: host).map { _ in caller(credentials.user, host) }
         }
         let token = request.credentials("bearer") ?? ""
+        if passwords.token(in: token) != nil { return passwords.cached(token: token).map { caller($0, host) } }
         let now = hub.agreedMilliseconds
         let user = SessionToken.verify(token, now: now, keys: keys?.accepted ?? []) { user in
             ScramMechanism.allCases.compactMap { broker.users.credential(of: user, $0) }
@@ -46,6 +50,15 @@ package final class AdminAuthenticator: AdminHandler {
             hub.authorizer.auditFailedAuthentication(
                 of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
             completion(.failure(.authenticationFailed))
+        }
+        if let token = passwords.token(in: request.credentials("bearer")) {
+            return passwords.check(token: token, reply) { [self] verdict in
+                switch verdict {
+                case .accepted(let verified): completion(.success(caller(verified, host)))
+                case .refused: completion(.failure(.tokenRefused))
+                case .unknown: completion(.failure(.tokenUnchecked))
+                }
+            }
         }
         guard let credentials = BasicCredentials(request) else {
             if let caller = knownCaller(of: request, from: host) { return completion(.success(caller)) }
@@ -72,5 +85,9 @@ package final class AdminAuthenticator: AdminHandler {
 
     private func caller(_ user: ByteString, _ host: ByteString) -> AdminCaller {
         AdminCaller(user: user, host: host, hub)
+    }
+
+    private func caller(_ token: VerifiedToken, _ host: ByteString) -> AdminCaller {
+        AdminCaller(user: token.user, groups: token.groups, host: host, hub)
     }
 }

@@ -24,7 +24,7 @@ package struct BasicCredentials {
     package var isDefault: Bool { user == "guest" && password == ByteSlice(utf8: "guest") }
 }
 
-/// Checks the passwords at one HTTP port. A worker thread compares them, in turns with those of all other protocols.
+/// Checks the passwords and OAuth tokens at one HTTP port. A worker thread does that, in turns with all other protocols.
 package final class HTTPAuthenticator: AdminHandler {
     private static let maximumCached = 1000
     /// Delay of the response to a wrong password. It slows down guessing.
@@ -34,6 +34,8 @@ package final class HTTPAuthenticator: AdminHandler {
     private let listener: String
     /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
     private var accepted: [[ByteString]: (hash: ByteString, proof: PasswordProof)] = [:]
+    /// Accepted tokens, by their hashes.
+    private var acceptedTokens: [ByteString: VerifiedToken] = [:]
 
     package init(_ context: AdminContext, listener: String) {
         self.context = context
@@ -43,7 +45,7 @@ package final class HTTPAuthenticator: AdminHandler {
     /// Proof of a login that was accepted before, and is still right.
     func cachedProof(of credentials: BasicCredentials, from host: ByteString) -> PasswordProof? {
         let key = [host, credentials.user]
-        if let last = accepted[key], last.hash == hash(credentials),
+        if let last = accepted[key], last.hash == hash(credentials.password),
             hub.users.isCurrent(last.proof, of: credentials.user)
         {
             return last.proof
@@ -68,13 +70,41 @@ package final class HTTPAuthenticator: AdminHandler {
                 return
             }
             if accepted.count >= Self.maximumCached { accepted = [:] }
-            accepted[[host, credentials.user]] = (hash(credentials), proof)
+            accepted[[host, credentials.user]] = (hash(credentials.password), proof)
             completion(verdict)
         }
     }
 
-    private func hash(_ credentials: BasicCredentials) -> ByteString {
-        ByteString(Digest.sha256.authenticate(credentials.password, key: hub.settings.access.mockSaltSecret))
+    private func hash(_ secret: ByteSlice) -> ByteString {
+        ByteString(Digest.sha256.authenticate(secret, key: hub.settings.access.mockSaltSecret))
+    }
+
+    // MARK: OAuth tokens
+
+    /// Returns `secret` if it has the form of an OAuth token, and this node takes such tokens.
+    package func token(in secret: ByteString?) -> ByteString? {
+        secret.flatMap { hub.tokens != nil && JSONWebToken.resembles($0) ? $0 : nil }
+    }
+
+    /// Facts of a token that was accepted before, and is still valid.
+    func cached(token: ByteString) -> VerifiedToken? {
+        acceptedTokens[hash(ByteSlice(token))].flatMap { hub.tokens?.isCurrent($0) == true ? $0 : nil }
+    }
+
+    /// `completion` is not called if the client leaves before the check.
+    package func check(token: ByteString, _ reply: HTTPReply, _ completion: @escaping (TokenVerdict) -> Void) {
+        if let known = cached(token: token) { return completion(.accepted(known)) }
+        guard let tokens = hub.tokens else { return completion(.refused) }
+        tokens.check(token, from: .init(host: reply.clientHost, listener: listener) { !reply.isConnected }) {
+            [self] verdict in
+            guard case .accepted(let verified) = verdict else {
+                context.loop.schedule(after: Self.refusalDelay) { completion(verdict) }
+                return
+            }
+            if acceptedTokens.count >= Self.maximumCached { acceptedTokens = [:] }
+            acceptedTokens[hash(ByteSlice(token))] = verified
+            completion(verdict)
+        }
     }
 }
 
@@ -87,6 +117,16 @@ extension AdminHandler {
             guard response.status == 401 || response.status == 403 else { return respond(response) }
             refusals.verify(basedOn: refusals.version) { respond($0 == .confirmed ? response : retry()) }
         }
+    }
+}
+
+extension HTTPServerSettings {
+    /// Makes room for an OAuth token in each request, if the node takes such tokens. The Basic scheme adds a third.
+    package mutating func allowTokens(of hub: GatewayHub) {
+        guard hub.tokens != nil else { return }
+        let room = JSONWebToken.maximumBytes / 3 * 4
+        requestLimit += room
+        pathLimits = pathLimits.mapValues { $0 + room }
     }
 }
 

@@ -24,8 +24,9 @@ extension Flag {
         Flag("client-key", "FILE", "private key of the client certificate, PEM, if in a separate file"),
         Flag("login", "USER", "authenticate as this user, with HOLDFAST_PASSWORD or --password-file"),
         Flag("password-file", "FILE", "read the password from the first line of this file"),
+        Flag("oauth-token-file", "FILE", "authenticate with the OAuth token in this file, instead of --login"),
         Flag(
-            "sasl-mechanism", SASLCredentials.Mechanism.allCases.map(\.name).joined(separator: "|"),
+            "sasl-mechanism", SASLCredentials.Mechanism.withPassword.map(\.name).joined(separator: "|"),
             "SASL mechanism for Kafka ports", default: SASLCredentials.Mechanism.scramSHA512.name),
     ]
 
@@ -53,4 +54,9 @@ extension Flag {
             return flag
         }
     }
+}
+
+extension SASLCredentials.Mechanism {
+    /// The mechanisms for `--login`.
+    static let withPassword = allCases.filter { $0 != .oauthBearer }
 }

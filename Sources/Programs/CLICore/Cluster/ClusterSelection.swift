@@ -191,10 +191,11 @@ package struct ClusterSelection: Sendable {
     /// `withheld` explains why a login is not used.
     func credentials(for ports: [NodePort]) throws(CommandError) -> (token: AdminToken?, withheld: String?) {
         if let token = try adminToken() { return (token, nil) }
-        if let user {
-            if let reason = try objection(toPasswordAt: ports) { return (nil, reason) }
-            return (AdminToken(user: user, password: try password(of: user)), nil)
+        if hasLogin, let reason = try objection(toPasswordAt: ports) { return (nil, reason) }
+        if let file = try oauthTokenFile() {
+            return (AdminToken(oauthToken: try Password.readOAuthToken(file: file)), nil)
         }
+        if let user { return (AdminToken(user: user, password: try password(of: user)), nil) }
         let file = KeyFile.ofLocalCluster(at: ports.map(\.address), environment: environment)
         return (try file.map(KeyFile.read).map { AdminToken(.admin, key: $0) }, nil)
     }
@@ -216,8 +217,9 @@ package struct ClusterSelection: Sendable {
     func objection(toPasswordAt ports: [NodePort]) throws(CommandError) -> String? {
         let wantsTLS = try wantsTLS
         let unsafe = ports.first { !$0.usesTLS && !$0.isClear && (wantsTLS || !isLoopback($0.address.host)) }
+        let secret = try oauthTokenFile() == nil ? "password" : "token"
         return unsafe.map {
-            "the password was not sent, because \($0.address) is used without TLS; to send it anyway, give "
+            "the \(secret) was not sent, because \($0.address) is used without TLS; to send it anyway, give "
                 + "--\($0.kind.rawValue) \($0.kind == .admin ? "http" : "amqp")://\($0.address)"
         }
     }
@@ -225,6 +227,21 @@ package struct ClusterSelection: Sendable {
     // MARK: The client library
 
     var user: String? { value("login") }
+    var hasLogin: Bool { user != nil || value("oauth-token-file") != nil }
+
+    /// Nil if the command uses no OAuth token. A login from a source with higher precedence overrides it.
+    private func oauthTokenFile() throws(CommandError) -> String? {
+        try arguments.allowOne(of: "login", "oauth-token-file")
+        if let file = arguments.given("oauth-token-file") { return file }
+        let saved = context?.values ?? [:]
+        let variables = ["login", "oauth-token-file"].reduce(into: [String: String]()) {
+            $0[$1] = environment[Self.variable($1)]
+        }
+        let first = (isContextExplicit ? [saved, variables] : [variables, saved]).first {
+            $0["login"] != nil || $0["oauth-token-file"] != nil
+        }
+        return arguments.has("login") ? nil : first?["oauth-token-file"]
+    }
 
     /// Settings for either Kafka ports or AMQP ports.
     func clientSettings(_ ports: [NodePort]) throws(CommandError) -> ClientSettings {
@@ -277,10 +294,15 @@ package struct ClusterSelection: Sendable {
     }
 
     private func saslCredentials() throws(CommandError) -> SASLCredentials? {
+        if let file = try oauthTokenFile() {
+            _ = try Password.readOAuthToken(file: file)
+            // Another program replaces the file, so each login and each renewal reads it again.
+            return .oauth { try Password.readOAuthToken(file: file) }
+        }
         guard let user else { return nil }
         let name = value("sasl-mechanism") ?? SASLCredentials.Mechanism.scramSHA512.name
-        guard let mechanism = SASLCredentials.Mechanism.allCases.first(where: { $0.name == name }) else {
-            let names = SASLCredentials.Mechanism.allCases.map(\.name).joined(separator: ", ")
+        guard let mechanism = SASLCredentials.Mechanism.withPassword.first(where: { $0.name == name }) else {
+            let names = SASLCredentials.Mechanism.withPassword.map(\.name).joined(separator: ", ")
             throw .usage("--sasl-mechanism '\(name)' is not one of \(names)")
         }
         let password = try password(of: user)

@@ -93,7 +93,7 @@ struct Discovery: Sendable {
     /// Ports that the nodes have named and that suit the flags, in classes of equal preference, the best first.
     private func candidates(_ kind: PortKind, _ greetings: [Greeting]) throws(CommandError) -> [[NodePort]] {
         let wantsTLS = try selection.wantsTLS
-        let hasLogin = selection.user != nil
+        let hasLogin = selection.hasLogin
         var classes: [Int: [NodePort]] = [:]
         var reason = "the nodes advertise no such port"
         for greeting in greetings {

@@ -18,6 +18,19 @@ enum Password {
         return String(line)
     }
 
+    /// The OAuth token in a file. Other characters than those of a JWT could add a header to an HTTP request.
+    static func readOAuthToken(file: String) throws(CommandError) -> String {
+        do throws(CommandError) {
+            let token = ByteString(try TextFile.read(file).filter { !$0.isWhitespace })
+            guard token.split(separator: ".").count == 3, token.allSatisfy({ (0x21...0x7e).contains($0) }) else {
+                throw .failed("not a JWT; save only the access token, without the JSON around it")
+            }
+            return token.description
+        } catch {
+            throw .failed("OAuth token file \(file): \(error.reason)")
+        }
+    }
+
     /// First line of standard input. If that is a terminal, asks `question` first.
     static func readInput(_ question: String) throws(CommandError) -> String {
         if let typed = prompt(question) { return typed }

@@ -3,7 +3,8 @@ import HoldfastClient
 
 extension Command {
     private static let ruleFlags = [
-        Flag("user", "NAME", "user that the rule applies to, or * for all users", need: .required),
+        Flag("user", "NAME", "user that the rule applies to, or * for all users"),
+        Flag("user-group", "NAME", "group in OAuth tokens that the rule applies to, instead of --user"),
         Flag("operation", "OPERATION", "all, read, write, create, delete, alter, describe, …", need: .required),
         Flag("topic", "NAME", "topic that the rule applies to, or * for all topics"),
         Flag("group", "NAME", "consumer group that the rule applies to, or *"),
@@ -28,13 +29,15 @@ extension Command {
             rules, arguments, titles: ["PERMISSION", "USER", "HOST", "OPERATION", "RESOURCE", "NAME"],
             row: { rule in
                 [
-                    rule.isDenial ? "deny" : "allow", rule.user, rule.host, rule.operation.description,
+                    rule.isDenial ? "deny" : "allow", (rule.isUserGroup ? "Group:" : "") + rule.user, rule.host,
+                    rule.operation.description,
                     rule.resource.description, rule.name + (rule.isPrefix ? "…" : ""),
                 ]
             },
             json: { rule in
                 [
-                    ("permission", .text(rule.isDenial ? "deny" : "allow")), ("user", .text(rule.user)),
+                    ("permission", .text(rule.isDenial ? "deny" : "allow")),
+                    (rule.isUserGroup ? "userGroup" : "user", .text(rule.user)),
                     ("host", .text(rule.host)), ("operation", .text(rule.operation.description)),
                     ("resource", .text(rule.resource.description)), ("name", .text(rule.name)),
                     ("prefix", .bool(rule.isPrefix)),
@@ -52,7 +55,7 @@ extension Command {
         let admin = try KafkaCluster(arguments).admin()
         try await admin.addAccessRule(rule)
         try Output.printAll("added\n")
-        await warnIfUnknown(rule.user, admin)
+        if !rule.isUserGroup { await warnIfUnknown(rule.user, admin) }
         return 0
     }
 
@@ -78,9 +81,9 @@ extension Command {
         return 0
     }
 
-    /// An unknown name is no error, because the user of a certificate has no entry.
+    /// An unknown name is no error, because the user of a certificate or a token has no entry.
     private static func warnIfUnknown(_ user: String, _ admin: Admin) async {
-        if user == "*" || user == "ANONYMOUS" { return }
+        if user == "*" || user == "ANONYMOUS" || user.hasPrefix("oauth:") { return }
         do {
             if try await admin.listUsers().contains(user) { return }
             Console.error("warning: there is no user '\(user)'; check the name, unless a certificate has it")
@@ -94,11 +97,14 @@ extension Command {
         guard let resource = resources.popLast(), resources.isEmpty else {
             throw .usage("give exactly one of --topic, --group, --transactional-id and --cluster")
         }
+        let isUserGroup = arguments.has("user-group")
+        guard isUserGroup != arguments.has("user") else { throw .usage("give exactly one of --user and --user-group") }
         let isPrefix = arguments.has("prefix")
         if isPrefix, resource == .cluster { throw .usage("--prefix cannot be used with --cluster") }
         return AccessRule(
             resource: resource, name: resource == .cluster ? "kafka-cluster" : try arguments.text(resource.description),
-            isPrefix: isPrefix, user: try arguments.text("user"), host: try arguments.text("host"),
+            isPrefix: isPrefix, user: try arguments.text(isUserGroup ? "user-group" : "user"), isUserGroup: isUserGroup,
+            host: try arguments.text("host"),
             operation: try arguments.choice("operation", among: AccessRule.Operation.allCases.map { ("\($0)", $0) }),
             isDenial: arguments.has("deny"))
     }

@@ -80,6 +80,10 @@ extension Command {
         for file in ["tls-ca", "client-certificate", "client-key", "password-file", "key-file", "token-file"] {
             context.values[file] = try context.values[file].map(TextFile.absolutePath)
         }
+        // Kubernetes replaces a token by changing a link, so the links in this path must stay.
+        if let file = context.values["oauth-token-file"], !file.hasPrefix("/") {
+            context.values["oauth-token-file"] = try TextFile.absolutePath(".") + "/" + file
+        }
         if let user = context.values["login"], context.values["password-file"] == nil {
             context.values["password"] = try Password.readInput("password of \(user): ")
         }

@@ -14,7 +14,8 @@ package struct PortPolicy: Sendable {
 
     init(_ values: SettingValues, named: [NamedListener], _ access: AccessSettings) throws(ConfigurationError) {
         var isAsked =
-            access.isEnforced || values.isGiven("first-user-file") || named.contains { $0.needsAuthentication == true }
+            access.isEnforced || values.isGiven("first-user-file") || values.isGiven("oauth-issuer")
+            || named.contains { $0.needsAuthentication == true }
         for type in Protocols.all where try type.asksForAuthentication(values) { isAsked = true }
         asksForAuthentication = isAsked
         checksClients =

@@ -7,6 +7,7 @@ extension AdminHandler {
     package var nodeAlarms: [Alarm] {
         let sources: [[Alarm]] = [
             context.credentials?.alarms ?? [],
+            tokenAlarms,
             spoolAlarms,
             limitAlarms,
             diskAlarms,

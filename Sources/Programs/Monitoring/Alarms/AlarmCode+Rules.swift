@@ -36,7 +36,7 @@ extension AlarmCode {
             .impairsNode
         case .noLeader, .possibleLoss, .tooFewCopies, .intakeStopped, .commitsStalled, .quotaUsedUp, .queueRefuses,
             .certificateInvalid, .shardUnreachable, .shardMisconfigured, .spreadTopicConflict, .spoolFull, .spoolWaits,
-            .halfMessagesFull, .messagesDiscarded, .statesDiffer:
+            .halfMessagesFull, .messagesDiscarded, .statesDiffer, .oauthKeysMissing:
             .refusesClients
         case .remoteSegmentReadsFail, .remoteSegmentMissing, .spoolRefused, .halfMessagesParked, .pendingMessageRefused,
             .delayedMessageWaits, .deadLettersWait, .messagesWaitForRoom, .moreQueues, .groupAtLimit,
@@ -47,7 +47,7 @@ extension AlarmCode {
             .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
             .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
             .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
-            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished:
+            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished, .oauthKeysStale:
             .none
         }
     }

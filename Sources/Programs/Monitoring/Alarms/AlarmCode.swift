@@ -35,6 +35,8 @@ package enum AlarmCode: String, CaseIterable {
     case certificateExpires = "certificate-expires"
     case certificateInvalid = "certificate-invalid"
     case reloadFailed = "reload-failed"
+    case oauthKeysStale = "oauth-keys-stale"
+    case oauthKeysMissing = "oauth-keys-missing"
 
     // Backups
     case backupOverdue = "backup-overdue"

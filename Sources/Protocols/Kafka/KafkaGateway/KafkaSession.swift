@@ -38,6 +38,8 @@ package final class KafkaSession: ClientSession {
     var isPromptingRejoin = false
     /// Whether the next frame is a SASL message without a request header, as after version 0 of SaslHandshake.
     var expectsBareSasl = false
+    /// Whether the client has chosen the SASL mechanism OAUTHBEARER.
+    var usesToken = false
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
     var auditedCommit = (group: ByteString(), time: Instant.zero)
     /// Identity of the client in `ConsumerStarts`. Read it only after the login.
@@ -69,6 +71,7 @@ package final class KafkaSession: ClientSession {
         replica = gateway.replica
         writes = WriteTracker(gateway.hub.acknowledgements)
         writes.open(delegate: self)
+        link.allowsLateRenewal = true
     }
 
     var permissions: Permissions { link.permissions }
@@ -116,7 +119,7 @@ package final class KafkaSession: ClientSession {
     }
 
     private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
-        if holdForEarlierRequests(header, frame: frame) { return }
+        if link.refuseIfTokenExpired(frame) || holdForEarlierRequests(header, frame: frame) { return }
         if link.holdForRateQuota(.producerByteRate, clientID: header.clientId, frame) { return }
         complete(&body)
         if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame, of: flow) { return }
@@ -126,6 +129,7 @@ package final class KafkaSession: ClientSession {
     }
 
     private func receive(_ request: KafkaRequest, frame: ByteSlice) {
+        if !Self.allowedBeforeLogin.contains(request.header.apiKey), link.refuseIfTokenExpired(frame) { return }
         let isLarge = request.itemCount > Self.manyItems
         requestBytes = isLarge ? request.itemCount * Self.bytesPerItem : 0
         if hold(request.header, isCostly: isLarge || mayBeCostly(request.header.apiKey), frame: frame) {

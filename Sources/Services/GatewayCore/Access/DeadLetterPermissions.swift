@@ -32,12 +32,12 @@ final class DeadLetterPermissions: QueuePolicy {
     /// RabbitMQ checks permissions when a queue is declared, and not for a policy or a dead letter. So only a deny rule
     /// stops the dead letters of a user who has a permission in the virtual host.
     private func decision(onWriting name: QueueName, by user: ByteString) -> AclTable.Decision {
-        let principal = Principal.user(user)
+        let subject = replica.broker.subject(for: .user(user))
         let rules = replica.broker.rules(for: .topic, name.topicName)
         guard replica.broker.accounts.permission(of: user, in: name.host) != nil else {
-            return rules.authorize(.write, by: principal, at: nil)
+            return rules.authorize(.write, by: subject, at: nil)
         }
-        return rules.denies(.write, by: principal, at: "") ? .denied : .allowed
+        return rules.denies(.write, by: subject, at: "") ? .denied : .allowed
     }
 
     func objection(toSources names: [ByteString], of topic: UInt32, group: ByteString, by user: Principal) -> String? {

@@ -40,12 +40,15 @@ struct SASLExchange {
 package enum SASLMechanism {
     case plain
     case scram(ScramMechanism)
+    case bearer
 
-    package static let names: [ByteString] = ["PLAIN"] + ScramMechanism.allCases.map(\.name)
+    package static let bearerName: ByteString = "OAUTHBEARER"
 
     init?(_ name: ByteString) {
         if name == "PLAIN" {
             self = .plain
+        } else if name == Self.bearerName {
+            self = .bearer
         } else if let scram = ScramMechanism.allCases.first(where: { $0.name == name }) {
             self = .scram(scram)
         } else {
@@ -57,9 +60,9 @@ package enum SASLMechanism {
 package enum AuthenticationResult {
     /// The login goes on: the client has to respond to this message.
     case challenge(ByteSlice)
-    /// Last message to the client: with SCRAM, a proof that the server knows the password, too; with PLAIN, empty.
+    /// Last message to the client: with SCRAM, a proof that the server knows the password, too; otherwise empty.
     case accepted(ByteSlice)
-    /// The name or the password is wrong. The connection ends soon.
+    /// The name, the password or the token is wrong. The connection ends soon.
     case refused
     /// The message came before a mechanism was chosen, while a password is compared, or after the login has ended.
     case illegalState
@@ -70,7 +73,7 @@ extension ClientLink {
     /// has already chosen a mechanism or need not log in.
     package func chooseMechanism(_ name: ByteString) -> Bool? {
         guard case .awaitsChoice? = login?.step else { return nil }
-        guard let mechanism = SASLMechanism(name) else { return false }
+        guard hub.saslMechanisms.contains(name), let mechanism = SASLMechanism(name) else { return false }
         login?.step = .awaitsMessage(mechanism)
         return true
     }
@@ -78,6 +81,8 @@ extension ClientLink {
     /// Handles a login message. The callback runs at once or later, unless the connection closes first.
     package func authenticate(_ message: ByteSlice, _ completion: @escaping (AuthenticationResult) -> Void) {
         switch login?.step {
+        case nil where token?.renewal == .awaitsToken, .awaitsMessage(.bearer):
+            authenticate(bearer: message, completion)
         case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: completion(.illegalState)
         case .awaitsMessage(.plain): logIn(Self.plainCredentials(message), completion)
         case .awaitsMessage(.scram(let mechanism)):
@@ -184,8 +189,15 @@ extension ClientLink {
 }
 
 extension GatewayHub {
+    /// Names of the SASL mechanisms that clients can choose.
+    package var saslMechanisms: [ByteString] {
+        ["PLAIN"] + ScramMechanism.allCases.map(\.name) + (tokens == nil ? [] : [SASLMechanism.bearerName])
+    }
+
     /// Ends the sessions of users who were deleted, or whose logins were ended, after they had logged in by password.
+    /// Does the same for users of tokens whom an access rule locks out.
     func dismissOutdatedLogins() {
+        dismissLockedOutTokens()
         let users = broker.users
         let outdated = clients { $0.usesPassword && $0.permissions.isLockedOut }
         for link in outdated {

@@ -43,6 +43,7 @@ package struct UserDefinition: Sendable {
         if Principal.user(name) == Principal.anonymous {
             throw .invalid("the name \(name) stands for unauthenticated clients")
         }
+        if let reason = Principal.reservation(ofUser: name) { throw .invalid(reason) }
         if let tags, tags.count > 32 || tags.contains(where: { !(1...longestTag).contains($0.count) }) {
             throw .invalid("a user may have 32 tags of 1 to \(longestTag) bytes")
         }

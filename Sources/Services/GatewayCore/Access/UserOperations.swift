@@ -65,6 +65,14 @@ package final class UserOperations {
             of: ClientIdentity(principal: .user(user), host: host, listener: listener, credential: credential))
     }
 
+    /// Permissions of the user of an OAuth token.
+    package func permissions(of user: ByteString, in groups: UserGroups, at host: ByteString, listener: ClientListener)
+        -> Permissions
+    {
+        authorizer.permissions(
+            of: ClientIdentity(principal: .user(user), host: host, listener: listener, credential: .token(groups)))
+    }
+
     // MARK: Passwords
 
     /// Checks a password on a worker thread. `completion` is not called once the client `isAbandoned`. The first match

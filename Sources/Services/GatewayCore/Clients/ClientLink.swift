@@ -22,6 +22,8 @@ package final class ClientLink {
     package private(set) var quotaUsage: QuotaUsage
     /// State of the login; nil if the client has logged in or need not log in.
     var login: SASLExchange?
+    /// Nil unless the client has logged in with an OAuth token, and is not dismissed yet.
+    var token: TokenSession?
     var rateUsage = RateQuotaUsage()
     /// Time until which a rate quota keeps the link from reading; `zero` if the link is not throttled.
     var mutedUntil = Instant.zero
@@ -40,6 +42,9 @@ package final class ClientLink {
     /// Whether a denial by `permissions` waits for the `RefusalVerifier`. Sessions whose operations the leader checks
     /// set this to false.
     package var verifiesRefusals = true
+    /// Whether the link outlives its token by the time for a login. Its session must call `refuseIfTokenExpired` for
+    /// each request but a renewal. Kafka's clients renew a token only before their next request.
+    package var allowsLateRenewal = false
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
@@ -227,6 +232,8 @@ package final class ClientLink {
     // MARK: Requests
 
     package func receive(_ frame: ByteSlice) {
+        // After a stall, input comes before the next tick.
+        if token != nil { checkTokenExpiry(now: hub.now) }
         guard isOpen else {
             session?.onDropped(frame)
             return

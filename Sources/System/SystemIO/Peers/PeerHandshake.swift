@@ -39,7 +39,7 @@ enum PeerHandshake: Equatable {
     }
 
     /// Version of the handshake alone. A new cluster level keeps it, so that nodes of both builds can connect.
-    static let version: UInt16 = 20
+    static let version: UInt16 = 21
     static let magic: UInt32 = 0x4846_504c
     static let clusterIDSize = 16
     static let nonceSize = 32

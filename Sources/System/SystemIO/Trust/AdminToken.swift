@@ -27,6 +27,9 @@ package struct AdminToken: Sendable, Equatable {
         scheme = "Basic"
     }
 
+    /// Makes credentials from a token of an identity provider.
+    package init(oauthToken: String) { text = oauthToken }
+
     package init(_ scope: Scope, key: ClusterKey) {
         text = scope.rawValue + "-" + key.hexadecimalSignature(ByteSlice(utf8: scope.rawValue), as: .token)
     }

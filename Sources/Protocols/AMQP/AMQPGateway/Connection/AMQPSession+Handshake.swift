@@ -89,8 +89,7 @@ extension AMQPSession {
             try tune(channels: Int(channelMax), frame: Int(frameMax))
             heartbeats.intervalMilliseconds = Int(heartbeat).converted(from: .seconds, to: .milliseconds)
         case (.awaitsOpen, .connectionOpen(let host)): try open(host, frame)
-        // Passwords do not expire here, so there is nothing to renew.
-        case (.open, .updateSecret): send(.updateSecretOk)
+        case (.open, .updateSecret(let secret, _)): updateSecret(secret)
         default:
             let state = phase == .open ? "running" : "starting"
             throw AMQPError(.channelError, "unexpected method in connection state \(state)")
@@ -133,9 +132,37 @@ extension AMQPSession {
             return offerTune(to: link.client.user)
         }
         beginWait()
-        link.logIn(credentials) { [self] result in
+        let finish = { [self] (result: AuthenticationResult) in
             guard phase == .awaitsStartOk else { return }
             if case .accepted = result { offerTune(to: link.client.user) } else { fail(loginError) }
+            endWait()
+        }
+        // A token names its user. As in RabbitMQ, the name beside it is ignored, and may be empty.
+        let secret = mechanism == "PLAIN" ? Self.plainSecret(response) : credentials.map { ByteString($0.password) }
+        guard link.hub.tokens != nil, let secret, JSONWebToken.resembles(secret) else {
+            return link.logIn(credentials, finish)
+        }
+        link.logIn(token: secret, finish)
+    }
+
+    private static func plainSecret(_ response: ByteString) -> ByteString? {
+        let parts = response.split(separator: "\0", maxSplits: 3, omittingEmptySubsequences: false)
+        return parts.count == 3 ? parts[2] : nil
+    }
+
+    /// Renews the connection's token. Passwords do not expire, so other connections have nothing to renew.
+    private func updateSecret(_ secret: ByteString) {
+        guard link.tokenLifetime != nil else { return send(.updateSecretOk) }
+        let method = currentMethod
+        beginWait()
+        link.logIn(token: secret) { [self] result in
+            guard phase == .open else { return }
+            if case .accepted = result {
+                send(.updateSecretOk)
+            } else {
+                currentMethod = method
+                fail(AMQPError(.notAllowed, "the new secret was refused"))
+            }
             endWait()
         }
     }
@@ -174,7 +201,7 @@ extension AMQPSession {
 
     private func offerTune(to user: ByteString) {
         parameters.user = ByteString(user)
-        input.maximumFrame = Self.bytesBeforeLogin
+        input.maximumFrame = bytesBeforeLogin
         phase = .awaitsTuneOk
         sendTune()
     }

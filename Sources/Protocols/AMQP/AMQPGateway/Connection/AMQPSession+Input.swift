@@ -243,8 +243,10 @@ extension AMQPSession {
 
     /// Whether `frame` may overtake blocked publishes. Acks, nacks and rejects may, to free disk space. They overtake
     /// no publish of their own channel, because a deferred publish is lost if the connection ends. On a transactional
-    /// channel, no frame overtakes another. A message that has begun is finished first.
+    /// channel, no frame overtakes another. A message that has begun is finished first. A token is renewed at once,
+    /// because the block may outlast it.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
+        if frame.isUpdateSecret { return true }
         let isFirst = inputState.deferredBytes + inputState.heldBytes == 0
         if isFirst, channels[frame.channel]?.incoming != nil { return true }
         guard isFirst || queueSession?.blockReason == .lowDisk else { return false }
@@ -255,6 +257,7 @@ extension AMQPSession {
 
 extension AMQPFrame {
     private static let channelCloseID = AMQPMethod.channelClose(CloseReply()).id
+    private static let updateSecretID = AMQPMethod.updateSecret(secret: "", reason: "").id
     private static let selectIDs = [AMQPMethod.confirmSelect(noWait: false), .txSelect].map(\.id)
     private static let settlementIDs = [
         AMQPMethod.ack(tag: 0, multiple: false), .reject(tag: 0, requeue: false),
@@ -265,6 +268,7 @@ extension AMQPFrame {
     private var methodID: UInt32 { kind == .method && payload.count >= 4 ? payload.uint32(at: 0) : 0 }
     var isPublish: Bool { methodID == Channel.publishID }
     var isChannelClose: Bool { methodID == Self.channelCloseID }
+    var isUpdateSecret: Bool { channel == 0 && methodID == Self.updateSecretID }
     /// Whether the frame turns on confirms or transactions.
     var isSelect: Bool { Self.selectIDs.contains(methodID) }
     var isSettlement: Bool { Self.settlementIDs.contains(methodID) }

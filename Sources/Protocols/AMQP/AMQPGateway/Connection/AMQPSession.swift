@@ -17,8 +17,6 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         case closed
     }
 
-    /// Maximum number of bytes that a client may send before it has logged in.
-    static let bytesBeforeLogin = 8 << 10
     /// Maximum unhandled input of a waiting session, in bytes. At this size the link stops reading from the socket.
     private static let readAhead = 128 << 10
     /// Time that a client has to close its socket, after the server's last frame.
@@ -26,6 +24,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
 
     let gateway: AMQPGateway
     let link: ClientLink
+    /// Maximum number of bytes that a client may send before it has logged in.
+    let bytesBeforeLogin: Int
     var phase = Phase.awaitsHeader
     var parameters = ConnectionParameters()
     /// Handshake with a client of AMQP 1.0; nil for other clients. The phase stays `awaitsHeader` meanwhile.
@@ -37,7 +37,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var channels: [UInt16: Channel] = [:]
     /// Channel of the last frame, to save a lookup.
     var recentChannel: Channel?
-    var input = FrameSplitter(maximumFrame: AMQPSession.bytesBeforeLogin)
+    var input: FrameSplitter
     var inputState = InputState()
     var output = FrameWriter()
     var unwritten = UnwrittenDeliveries()
@@ -66,6 +66,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     init(_ gateway: AMQPGateway, _ link: ClientLink) {
         self.gateway = gateway
         self.link = link
+        bytesBeforeLogin = 8 << 10 + (link.hub.tokens == nil ? 0 : JSONWebToken.maximumBytes)
+        input = FrameSplitter(maximumFrame: bytesBeforeLogin)
         timeLeft = link.hub.settings.access.loginMilliseconds
         link.pausesWhenCongested = false
         link.verifiesRefusals = false
@@ -132,7 +134,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     private var hasEnoughInput: Bool {
         // The end of the socket's input drops the frames that wait. So the link must not read that far yet.
         let hasPendingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
-        return hasPendingFrames || input.bufferedBytes >= (link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead)
+        return hasPendingFrames || input.bufferedBytes >= (link.mustLogIn ? bytesBeforeLogin : Self.readAhead)
     }
 
     func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }

@@ -17,8 +17,11 @@ extension AclBinding {
         if type == .cluster, acl.resourceName != AclResource.clusterName {
             throw ApiError(.invalidRequest, "a resource of type cluster must be named \(AclResource.clusterName)")
         }
-        guard let principal = Principal(parsing: acl.principal) else {
-            throw ApiError(.invalidRequest, "principal '\(acl.principal)' does not have the form User:NAME")
+        guard let principal = Principal(inRule: acl.principal) else {
+            throw ApiError(.invalidRequest, "principal '\(acl.principal)' is neither User:NAME nor Group:NAME")
+        }
+        if principal == Principal(.group, "*") {
+            throw ApiError(.invalidRequest, "a group has no wildcard; User:* stands for all users")
         }
         let names: [(NameKind, ByteString)] = [
             (.resource, acl.resourceName), (.principal, principal.name), (.host, acl.host),

@@ -4,18 +4,21 @@ import HoldfastKafkaWire
 import HoldfastNode
 
 /// SASL authentication (KIP-43, KIP-152): SaslHandshake chooses the mechanism; SaslAuthenticate carries the messages.
+/// A client with an OAuth token (KIP-255) repeats both to renew it (KIP-368).
 extension KafkaSession {
-    private static let allowedBeforeLogin: Set<ApiKey> = [.apiVersions, .saslHandshake, .saslAuthenticate]
+    static let allowedBeforeLogin: Set<ApiKey> = [.apiVersions, .saslHandshake, .saslAuthenticate]
 
     func isAllowed(_ key: ApiKey) -> Bool { !link.mustLogIn || Self.allowedBeforeLogin.contains(key) }
 
     func saslHandshake(_ header: KafkaRequestHeader, _ request: SaslHandshakeRequest) {
-        guard let isKnown = link.chooseMechanism(request.mechanism) else {
+        let isRenewal = request.mechanism == SASLMechanism.bearerName && header.apiVersion > 0 && link.beginRenewal()
+        guard let isKnown = isRenewal ? true : link.chooseMechanism(request.mechanism) else {
             respond(header, SaslHandshakeResponse.with { $0.errorCode = .illegalSaslState })
             if link.mustLogIn { link.close(reason: "the client has already chosen a SASL mechanism") }
             return
         }
-        var response = SaslHandshakeResponse.with { $0.mechanisms = SASLMechanism.names }
+        var response = SaslHandshakeResponse.with { $0.mechanisms = link.hub.saslMechanisms }
+        usesToken = request.mechanism == SASLMechanism.bearerName
         expectsBareSasl = isKnown && header.apiVersion == 0
         if isKnown { return respond(header, response) }
         response.errorCode = .unsupportedSaslMechanism
@@ -46,9 +49,13 @@ extension KafkaSession {
         link.authenticate(request.authBytes) { [self] result in
             switch result {
             case .challenge(let message), .accepted(let message):
-                fill(ticket, header, SaslAuthenticateResponse.with { $0.authBytes = message })
+                var response = SaslAuthenticateResponse.with { $0.authBytes = message }
+                // A lifetime of 0 would mean that the session never ends.
+                if let lifetime = link.tokenLifetime { response.sessionLifetimeMs = max(lifetime.wholeMilliseconds, 1) }
+                fill(ticket, header, response)
             case .refused:
-                let error = ApiError(.saslAuthenticationFailed, "user name or password is wrong")
+                let reason = usesToken ? "the token was refused" : "user name or password is wrong"
+                let error = ApiError(.saslAuthenticationFailed, reason)
                 fill(ticket, header, SaslAuthenticateResponse.with(error: error))
             case .illegalState:
                 let error = ApiError(.illegalSaslState, "no SASL mechanism was chosen, or authentication has finished")

@@ -144,6 +144,7 @@ private struct UserChange {
         }
         for upsertion in upsertions {
             try NameKind.user.check(user, else: .unacceptableCredential)
+            if let reason = Principal.reservation(ofUser: user) { throw ApiError(.unacceptableCredential, reason) }
             let mechanism = try Self.mechanism(upsertion.mechanism)
             guard Self.iterations.contains(upsertion.iterations) else {
                 let range = "\(Self.iterations.lowerBound) to \(Self.iterations.upperBound)"

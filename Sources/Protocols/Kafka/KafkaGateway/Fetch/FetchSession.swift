@@ -56,6 +56,8 @@ final class FetchSession {
 
     let id: Int32
     let principal: Principal
+    /// Groups of the token with which the session's grants were made.
+    private let groups: UserGroups?
     unowned let owner: KafkaSession
     private let term: UInt64
     private let isReadCommitted: Bool
@@ -83,6 +85,7 @@ final class FetchSession {
         self.owner = owner
         self.isReadCommitted = isReadCommitted
         principal = owner.link.client.principal
+        groups = owner.link.client.groups
         term = owner.replica.term
         usedAt = owner.gateway.hub.now
     }
@@ -156,6 +159,7 @@ final class FetchSession {
     /// the session must end.
     func changes(for request: FetchRequest) -> FetchRequest? {
         guard term == owner.replica.term, principal == owner.link.client.principal,
+            groups == owner.link.client.groups,
             isReadCommitted == request.isReadCommitted, owner.route(of: request).servesRecords,
             !needsCheck || topics.keys.allSatisfy(mayRead)
         else { return nil }

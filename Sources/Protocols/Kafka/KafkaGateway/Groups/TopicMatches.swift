@@ -107,7 +107,8 @@ struct SharedMatches {
         let client = permissions.client
         let key =
             catalog.checksPermissions
-            ? [text, client.principal.text, client.host, ByteString(client.listener.name)] : [text]
+            ? [text, client.principal.text, client.host, ByteString(client.listener.name)]
+                + (client.groups?.names ?? []) : [text]
         if let known = entries[key]?.matches { return known }
         let new = try TopicMatches(text, permissions, catalog)
         entries[key] = Entry(matches: new)
