@@ -46,7 +46,7 @@ extension FuzzTarget {
             return [set, saved.file, ByteSlice(utf8: #"{"issuer":"i","jwks_uri":"https://i/keys"}"#)]
         },
         run: { input in
-            require(accepted { try KeySet(input) }?.count != 0, "a key set is not empty")
+            require(accepted { try KeySet(input) }?.count ?? 0 <= 100, "a key set is bounded")
             _ = accepted { try KeySet.location(inDiscovery: input, of: "i") }
             guard let saved = accepted({ try SavedKeySet(input) }) else { return }
             require(saved.file == input, "the file survives encoding")

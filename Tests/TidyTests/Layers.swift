@@ -97,7 +97,7 @@ enum Layers {
         "Simulator": cores.union(codecs).union(gateways).union(services).union(["Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
             "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
-            "KafkaImport",
+            "KafkaImport", "Digests", "COpenSSL",
         ]),
         "KafkaImport": ["Bytes", "Records", "KafkaWire", "HoldfastClient"],
         "CLICore": codecs.union([

@@ -6,7 +6,8 @@ package enum Base64URL {
 
     package static func encode(_ bytes: ByteSlice) -> ByteString {
         var text: [UInt8] = []
-        var (bits, count): (UInt32, UInt32) = (0, 0)
+        var bits: UInt32 = 0
+        var count: UInt32 = 0
         for byte in bytes.array {
             bits = bits << 8 | UInt32(byte)
             count += 8
@@ -23,7 +24,8 @@ package enum Base64URL {
     package static func decode(_ text: ByteString) -> ByteSlice? {
         let values = values
         var bytes: [UInt8] = []
-        var (bits, count): (UInt32, UInt32) = (0, 0)
+        var bits: UInt32 = 0
+        var count: UInt32 = 0
         for character in text.bytes {
             guard let value = values[Int(character)] else { return nil }
             bits = bits << 6 | value

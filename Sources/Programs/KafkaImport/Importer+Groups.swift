@@ -104,8 +104,8 @@ extension Importer {
             guard let offset = current[key]?.offset, offset > wanted.offset else { continue }
             throw HoldfastError(
                 .refused,
-                "it has read \(key.name) up to \(offset) in Holdfast, but only up to \(wanted.offset) in the source. To "
-                    + "keep Holdfast's offsets, add --exclude-groups; otherwise run 'holdfast group delete'")
+                "it has read \(key.name) up to \(offset) in Holdfast, but only up to \(wanted.offset) in the source. "
+                    + "To keep Holdfast's offsets, add --exclude-groups; otherwise run 'holdfast group delete'")
         }
     }
 
@@ -179,10 +179,32 @@ extension Importer {
             let members = isClassic ? found.members.map(GroupDescription.Member.init) : try members(of: group.name)
             let isAssigned = members.contains { $0.partitions.contains { topics[$0.topic] != nil } }
             guard isAssigned || !group.offsets.isEmpty, !members.isEmpty || !isClassic else { continue }
-            let names = members.map { "\($0.client) at \($0.host.drop { $0 == "/" })" }
-            reasons.append("group '\(group.name)' has active members" + (names.isEmpty ? "" : ": \(names.summary)"))
+            reasons.append(Self.activity(of: group.name, members.map { ($0.client, $0.host) }))
         }
-        return reasons
+        return reasons + (try activeShareMembers(of: groups.filter { $0.mayHaveMembers && $0.isShared }))
+    }
+
+    private func activeShareMembers(of groups: [SourceGroup]) throws -> [String] {
+        let results: [Result<ShareGroupDescribeResponse, HoldfastError>] = try source.callEach(
+            "describing a share group",
+            groups.map { group in
+                (.group(group.name), ShareGroupDescribeRequest.with { $0.groupIds = [ByteString(group.name)] })
+            }
+        ) { response in
+            for group in response.groups where group.errorCode.isRetriable { try group.errorCode.check("a group") }
+        }
+        return try zip(groups, results).compactMap { group, result in
+            let members = try result.get().groups.flatMap(\.members).filter { member in
+                member.subscribedTopicNames.contains { $0.isPossibleTopic && topics[$0.description] != nil }
+            }
+            if members.isEmpty { return nil }
+            return Self.activity(of: group.name, members.map { ("\($0.clientId)", "\($0.clientHost)") })
+        }
+    }
+
+    private static func activity(of group: String, _ members: [(client: String, host: String)]) -> String {
+        let names = members.map { "\($0.client) at \($0.host.drop { $0 == "/" })" }
+        return "group '\(group)' has active members" + (names.isEmpty ? "" : ": \(names.summary)")
     }
 
     /// Members of a group with the consumer protocol; empty if the source cannot describe it as such a group.

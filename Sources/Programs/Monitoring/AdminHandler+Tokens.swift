@@ -6,7 +6,13 @@ import HoldfastGatewayCore
 /// Alarms and metrics of logins with OAuth tokens.
 extension AdminHandler {
     var tokenAlarms: [Alarm] {
-        guard let keys = hub.tokens?.keys, let problem = keys.problem else { return [] }
+        guard let keys = hub.tokens?.keys else { return [] }
+        if keys.current?.count == 0 {
+            let text = "The identity provider publishes no usable key, so node \(localID) refuses all tokens."
+            let advice = "Let the provider sign with RS256, PS256 or ES256. An RSA key needs 2048 to 8192 bits."
+            return [Alarm(code: .oauthKeysMissing, level: .red, node: localID, text: text, advice: advice)]
+        }
+        guard let problem = keys.problem else { return [] }
         let failure = "Node \(localID) cannot fetch the identity provider's keys: \(problem)."
         let advice = "Check the provider, the network, and the settings oauth-issuer, oauth-keys and oauth-ca-file."
         guard keys.current != nil, let age = keys.age else {
@@ -21,7 +27,8 @@ extension AdminHandler {
 
     func addTokenMetrics(to page: inout MetricsPage) {
         guard let tokens = hub.tokens else { return }
-        let (counts, keys) = (tokens.counts, tokens.keys)
+        let counts = tokens.counts
+        let keys = tokens.keys
         for (result, count) in [
             ("accepted", counts.accepted), ("refused", counts.refused), ("unchecked", counts.unknown),
         ] {

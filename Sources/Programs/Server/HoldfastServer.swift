@@ -49,12 +49,9 @@ package final class HoldfastServer {
         let configuration = try Self.resolvingHosts(of: given)
         self.configuration = configuration
         let loop = try Self.makeLoop(logger)
-        let disk = try Self.disk { () throws(DiskError) in
-            // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
-            let disk = try SystemDisk(root: configuration.data, creating: false)
-            try disk.requireNotAbandoned()
-            return disk
-        }
+        // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
+        let disk = try Self.disk { () throws(DiskError) in try SystemDisk(root: configuration.data, creating: false) }
+        try Self.disk { () throws(DiskError) in try disk.requireNotAbandoned() }
         do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
         let queue = try Self.startThreads(for: loop, disk)
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }

@@ -14,13 +14,15 @@ final class SimulatedClientNetwork: RunnableNetwork {
     var dial: (BrokerAddress, _ isAMQP: Bool) -> any Socket
     /// Decides whether a connection breaks. It is asked after a send and before a receive.
     var shouldBreak = { false }
+    /// Provides the client's OAuth token.
+    var token = { "" }
     /// Whether the client's process has exited. All connections fail from then on.
     private var isClosed = false
 
-    init(_ simulation: Simulation, seed: UInt64) {
+    init(_ simulation: Simulation, seed: UInt64, logsIn: Bool = false) {
         self.simulation = simulation
         generator = SimulationRandom(seed: seed)
-        dial = { simulation.connect(to: Int($0.port % 100), isAMQP: $1) }
+        dial = { simulation.connect(to: Int($0.port % 100), isAMQP: $1, logsIn: logsIn) }
     }
 
     var now: Instant { Instant(sinceStart: .seconds(1) + .microseconds(simulation.now)) }
@@ -37,7 +39,9 @@ final class SimulatedClientNetwork: RunnableNetwork {
     }
 
     func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
-        fatalError("the simulated nodes have no authentication")
+        var isCancelled = false
+        completions.append { [self] in if !isCancelled { completion(.success(token())) } }
+        return { isCancelled = true }
     }
 
     /// Terminates the client's process. With `isSilent`, the nodes are not notified, as after a power failure.

@@ -123,6 +123,12 @@ struct TokenVerifierTests {
         #expect(verdict(token) == "its header requires an extension ('crit')")
     }
 
+    @Test func otherKindsOfTokensAreRefused() {
+        let typed = { (type: String) in verdict(curve.sign(claims(), header: #"{"alg":"ES256","typ":"\#(type)"}"#)) }
+        for type in ["JWT", "at+jwt", "application/AT+JWT"] { #expect(typed(type) == "oauth:ann") }
+        for type in ["logout+jwt", "secevent+JWT", "dpop+jwt"] { #expect(typed(type).hasPrefix("its type")) }
+    }
+
     @Test func duplicateMembersAreRefused() {
         let twice = "its payload has a member twice"
         #expect(verdict(with: ["sub": #""ann""#, "sub": #""bob""#]) == twice)
@@ -152,6 +158,7 @@ struct TokenVerifierTests {
             #expect(verdict(with: ["groups": list]).hasPrefix("its claim 'groups' is not a list"))
         }
         #expect(verdict(with: ["_claim_names": #"{"groups":"src1"}"#]).hasPrefix("it refers to its groups"))
+        #expect(verdict(with: ["hasgroups": "true"]).hasPrefix("it refers to its groups"))
         (verifier.userClaim, verifier.groupsClaim) = ("realm.client", "kubernetes.io.namespace")
         #expect(verdict(with: ["realm": #"{"client":"c"}"#, "kubernetes.io": #"{"namespace":"n"}"#]) == "oauth:c n")
     }
@@ -164,7 +171,9 @@ struct TokenVerifierTests {
             #"{"kty":"EC","crv":"P-256","x":"\#(zero)","y":"\#(zero)"}"#, #"{"kty":"oct","k":"AQAB"}"#, "1",
         ]
         #expect(try KeySet(SigningKey.set(ofTexts: unsuitable + [curve.jwk()])).count == 1)
-        #expect(throws: TokenError.self) { try KeySet(SigningKey.set(ofTexts: unsuitable)) }
+        // Such a set withdraws all earlier keys, whereas an empty one counts as an outage.
+        #expect(try KeySet(SigningKey.set(ofTexts: unsuitable)).count == 0)
+        #expect(throws: TokenError.self) { try KeySet(SigningKey.set(ofTexts: [])) }
     }
 
     @Test func discoveryMustNameTheSameIssuer() throws {

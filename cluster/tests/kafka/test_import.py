@@ -227,6 +227,18 @@ def test_a_group_that_has_read_ahead_in_the_copy_needs_a_decision(new_cluster):
 
 
 @pytest.mark.slow(seconds=15)
+def test_a_member_of_a_share_group_holds_up_the_cutover_of_its_topic(pair):
+    source, destination = pair
+    filled(source, "shared", "other")
+    with ShareMember(source.leader().kafka_port, "sharers", "shared") as member:
+        member.heartbeat()
+        refusal = run_import(source, destination, "--finish", code=1).text
+        assert "group 'sharers' has active members" in refusal, refusal
+        run_import(source, destination, "--finish", "--topics", "other")
+        member.heartbeat(-1)
+        run_import(source, destination, "--finish")
+
+
 def test_a_source_that_has_replaced_copied_records_is_noticed(pair, scratch):
     source, destination = pair
     filled(source, "orders")

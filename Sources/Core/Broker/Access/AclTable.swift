@@ -15,7 +15,7 @@ package struct AclTable: Sendable {
             return rules.last?.principal.kind == .group && subject.groups.names.contains { search(.init(.group, $0)) }
         }
 
-        fileprivate func rules(for principal: Principal) -> ArraySlice<AclRule> {
+        private func rules(for principal: Principal) -> ArraySlice<AclRule> {
             rules[rules.lowerBound { $0.principal < principal }...].prefix { $0.principal == principal }
         }
     }
@@ -140,10 +140,12 @@ extension AclTable {
         }
     }
 
-    /// True if a rule for exactly this user denies all operations on the cluster, at all hosts.
-    func deniesCluster(to user: Principal) -> Bool {
+    /// True if a rule for the user or one of its groups denies all operations on the cluster, at all hosts.
+    func deniesCluster(to subject: AclSubject) -> Bool {
         entries(about: .cluster, AclResource.clusterName).contains { entry in
-            entry.rules(for: user).contains { $0.denies(.all) && $0.host == AclRule.wildcardHost }
+            entry.hasRule(for: subject) {
+                $0.principal != .everyone && $0.denies(.all) && $0.host == AclRule.wildcardHost
+            }
         }
     }
 

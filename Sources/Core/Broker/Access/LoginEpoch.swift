@@ -83,7 +83,7 @@ extension Broker {
         case .password: credential == passwordVersion(of: user)
         case .accessKey: credential == accessKeyVersion(of: user)
         // An identity provider cannot take a token back, so the operator needs one rule that does.
-        case .token: !acls.deniesCluster(to: .user(user))
+        case .token(let groups): !acls.deniesCluster(to: AclSubject(.user(user), groups: groups))
         }
     }
 }

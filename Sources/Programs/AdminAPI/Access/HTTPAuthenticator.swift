@@ -24,7 +24,7 @@ package struct BasicCredentials {
     package var isDefault: Bool { user == "guest" && password == ByteSlice(utf8: "guest") }
 }
 
-/// Checks the passwords and OAuth tokens at one HTTP port. A worker thread does that, in turns with all other protocols.
+/// Checks the passwords and OAuth tokens at one HTTP port. A worker thread does that, in turns with the other ports.
 package final class HTTPAuthenticator: AdminHandler {
     private static let maximumCached = 1000
     /// Delay of the response to a wrong password. It slows down guessing.

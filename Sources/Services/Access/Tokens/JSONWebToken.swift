@@ -9,7 +9,7 @@ package struct TokenError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// A signed JWT in its compact form (RFC 7519, RFC 7515). Parsing proves nothing: see `TokenVerifier`.
 ///
-/// Only `alg`, `kid` and `crit` of the header count. So no token can name a URL or bring a key of its own.
+/// Only `alg`, `kid`, `typ` and `crit` of the header count. So no token can name a URL or bring a key of its own.
 package struct JSONWebToken: Sendable {
     /// Maximum size of a token, in bytes. One of Microsoft Entra ID with 200 groups has about 13 KB.
     package static let maximumBytes = 16 << 10
@@ -42,6 +42,12 @@ package struct JSONWebToken: Sendable {
             throw TokenError("its algorithm is not RS256, PS256 or ES256")
         }
         guard header["crit"] == nil else { throw TokenError("its header requires an extension ('crit')") }
+        // A provider signs its logout tokens and security events with the same key (RFC 8725, section 3.11).
+        if let type = header["typ"]?.name?.lowercased(), type.hasSuffix("+jwt"),
+            type != "at+jwt", type != "application/at+jwt"
+        {
+            throw TokenError("its type ('typ') is not that of an access token")
+        }
         keyID = header["kid"]?.name
         guard keyID != nil || header["kid"] == nil else { throw TokenError("its key id is not a string") }
         claims = try Self.object(parts[1], called: "payload")

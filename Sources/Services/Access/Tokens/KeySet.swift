@@ -25,9 +25,9 @@ package struct KeySet: Sendable {
         guard listed.count <= Self.maximumKeys else {
             throw TokenError("the key set has more than \(Self.maximumKeys) keys")
         }
-        keys = listed.compactMap(Self.key)
         // A provider that is still starting may serve an empty set. That must not end all connections.
-        if keys.isEmpty { throw TokenError("the key set has no RSA key of 2048 to 8192 bits, and no P-256 key") }
+        if listed.isEmpty { throw TokenError("the key set is empty") }
+        keys = listed.compactMap(Self.key)
     }
 
     package var count: Int { keys.count }

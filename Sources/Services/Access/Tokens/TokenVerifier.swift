@@ -111,8 +111,9 @@ package struct TokenVerifier: Sendable {
 
     /// A token whose groups are unreadable is refused, because a deny rule may name one of them.
     private func groups(in claims: JSONValue) throws(TokenError) -> UserGroups {
-        // Microsoft Entra ID replaces a long list by a reference (OpenID Connect Core, section 5.6.2).
-        guard claims["_claim_names"]?.member(named: groupsClaim) == nil else {
+        // Microsoft Entra ID replaces a long list by a reference (OpenID Connect Core, section 5.6.2), or by a flag.
+        let isFlagged = groupsClaim == "groups" && claims["hasgroups"] != nil
+        guard claims["_claim_names"]?.member(named: groupsClaim) == nil, !isFlagged else {
             throw TokenError("it refers to its groups instead of listing them; the user has too many")
         }
         guard let value = Self.claim(groupsClaim, in: claims), value != .null else { return UserGroups() }

@@ -233,7 +233,7 @@ package final class ClientLink {
 
     package func receive(_ frame: ByteSlice) {
         // After a stall, input comes before the next tick.
-        if token != nil { checkTokenExpiry(now: hub.now) }
+        if hasTokenExpired { checkTokenExpiry(now: hub.now) }
         guard isOpen else {
             session?.onDropped(frame)
             return
@@ -434,7 +434,7 @@ package final class ClientLink {
         activity.isRecent = false
     }
 
-    private var waitsForNode: Bool { connection?.queuedBytes == 0 && (isPaused || session?.backlog.isEmpty == false) }
+    var waitsForNode: Bool { connection?.queuedBytes == 0 && (isPaused || session?.backlog.isEmpty == false) }
 
     private var isFull: Bool { recount() || isMuted }
     private var waitsForLog: Bool { pausesWhenCongested && replica.isCongested }

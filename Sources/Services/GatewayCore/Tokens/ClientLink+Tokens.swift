@@ -10,10 +10,17 @@ struct TokenSession {
     /// Longest time for which one token keeps a connection open. Kafka's Java client overflows on a very long one.
     static let maximumLifetime = Duration.days(365)
 
+    /// Longest time for which a connection outlives its token because the node is slow to handle its input.
+    static let maximumOvertime = Duration.minutes(5)
+    /// Time for which a link still counts as delayed, because it reads for a moment between two pauses.
+    static let delayMemory = Duration.seconds(1)
+
     /// `VerifiedToken.key`.
     let key: ByteString
     let end: Instant
     var renewal = Renewal.none
+    /// Time until which the link counts as delayed by the node.
+    var delayedUntil = Instant.zero
 }
 
 extension ClientLink {
@@ -22,7 +29,7 @@ extension ClientLink {
     /// Time for which the client's token stays valid; nil if it has no token.
     package var tokenLifetime: Duration? { token.map { max($0.end - hub.now, .zero) } }
 
-    /// Whether the client's token has expired. Only a link that `allowsLateRenewal` stays open then.
+    /// Whether the client's token has expired. `checkTokenExpiry` decides how long the link stays open then.
     package var hasTokenExpired: Bool { token.map { hub.now >= $0.end } ?? false }
 
     /// Closes the connection instead of handling `frame`, if the token has expired. Returns whether it has.
@@ -62,6 +69,7 @@ extension ClientLink {
             !self.isOpen || isRenewal && self.token == nil
         }
         sender.requiredUser = isRenewal ? client.user : user
+        if isRenewal { sender.knownUser = client.user }
         tokens.check(text, from: sender) { [self] verdict in
             switch verdict {
             case .refused: refuseToken(completion)
@@ -85,10 +93,16 @@ extension ClientLink {
     }
 
     /// Dismisses the client if its token has expired, and it may no longer renew it.
+    ///
+    /// A renewal can be late through no fault of the client. For example, it waits behind a minute's worth of publishes
+    /// that a rate quota holds back. Closing the connection would discard them, so it stays open while it is delayed.
     func checkTokenExpiry(now: Instant) {
-        guard let end = token?.end, isOpen else { return }
+        if isMuted || waitsForNode { token?.delayedUntil = now + TokenSession.delayMemory }
+        guard let token, isOpen else { return }
         let grace = allowsLateRenewal ? Duration.milliseconds(hub.settings.access.loginMilliseconds) : .zero
-        guard now >= end + grace else { return }
+        guard now >= max(token.end + grace, min(token.delayedUntil, token.end + TokenSession.maximumOvertime)) else {
+            return
+        }
         hub.tokens?.counts.endedConnections += 1
         endToken(Self.expiryReason)
     }
@@ -119,7 +133,9 @@ extension GatewayHub {
         guard let tokens else { return }
         tokens.keys.tick()
         tokenGroups.send()
-        for link in clients(where: { $0.token.map { now >= $0.end } == true }) { link.checkTokenExpiry(now: now) }
+        for link in clients(where: { $0.token.map { now + TokenSession.delayMemory >= $0.end } == true }) {
+            link.checkTokenExpiry(now: now)
+        }
     }
 
     /// Ends the sessions of token users whom an access rule has locked out.

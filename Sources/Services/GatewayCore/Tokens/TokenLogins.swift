@@ -30,6 +30,8 @@ package final class TokenLogins {
         let isAbandoned: () -> Bool
         /// User that the token must name; nil for any.
         var requiredUser: ByteString?
+        /// User that the sender has proven to be. Its renewal need not wait for the logins of strangers at its host.
+        var knownUser: ByteString = ""
 
         package init(host: ByteString, listener: String, isAbandoned: @escaping () -> Bool) {
             self.host = host
@@ -68,7 +70,7 @@ package final class TokenLogins {
     private func check(
         _ token: ByteString, from sender: Sender, isRefreshed: Bool, _ completion: @escaping (TokenVerdict) -> Void
     ) {
-        checks.add(host: sender.host, client: "", isDropped: sender.isAbandoned) { [unowned self] done in
+        checks.add(host: sender.host, client: sender.knownUser, isDropped: sender.isAbandoned) { [unowned self] done in
             let work = { @Sendable [verifier, set = keys.current, now = hub.agreedMilliseconds] in
                 verifier.verify(token, keys: set, now: now)
             }

@@ -42,6 +42,8 @@ final class ClientSocket: ClientConnection {
 
     /// Callbacks of a client that parses the byte stream itself; nil for a `KafkaClient`.
     var receiver: Receiver?
+    /// Whether the connection goes to a Kafka or AMQP port that requires authentication.
+    var mustLogIn = false
 
     struct Receiver {
         let receive: (ByteSlice) throws -> Void
@@ -134,9 +136,10 @@ final class ClientSocket: ClientConnection {
         }
         switch receiver?.listener ?? .kafka {
         case .kafka:
-            return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0, user: user) }
+            let listener = (mustLogIn ? KafkaListener.sasl : .plain).listener
+            return machine.kafka.map { $0.hub.open(self, by: listener, of: $0, user: user) }
         case .amqp:
-            let listener = AMQPListener.plain.listener(needsAuthentication: false)
+            let listener = AMQPListener.plain.listener(needsAuthentication: mustLogIn)
             return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0, user: user) }
         case .grpc:
             let listener = RocketMQListener.plain.listener(needsAuthentication: false)

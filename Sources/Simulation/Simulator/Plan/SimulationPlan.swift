@@ -102,6 +102,8 @@ package struct SimulationPlan: Sendable {
     package var topicLifetime: UInt64
     /// Whether nodes have racks, and consumers use them and fetch sessions.
     let hasSessionsAndRacks: Bool
+    /// Whether the applications of the Swift client log in with OAuth tokens.
+    package private(set) var usesTokens = false
     /// Every n-th topic has `holdfast.flush=async`, or `holdfast.acks.leader=allow`; 0 means no topic.
     private let every: (relaxed: Int, leaderAcks: Int)
 
@@ -138,6 +140,8 @@ package struct SimulationPlan: Sendable {
         drawGatewaySettings(choices)
         drawWorkloads(choices)
         drawFaults(choices)
+        // The tenants have their own users, and a clock that has jumped ahead refuses all short-lived tokens.
+        usesTokens = choices.flag("tokens", perMille: 700) && !mixed.has(.tenants) && !faults.contains(.clockJump)
         text = try choices.finish()
     }
 

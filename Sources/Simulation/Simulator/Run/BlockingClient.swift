@@ -1,15 +1,22 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 
 /// A client from another module that makes blocking calls. While it waits, it runs the simulation itself
 /// (`Simulation.wait`). So it needs no thread, and the run still depends only on the seed.
 package protocol BlockingClient: AnyObject {
+    /// Called at each start of a node, before it accepts connections.
+    func configure(_ hub: GatewayHub)
     /// Called when the nodes have started, before the first fault.
     func prepare()
     /// Works while faults happen, until the time `end` in microseconds.
     func work(until end: UInt64)
     /// Completes the client's work and checks the result. Called after the faults, when a majority serves again.
     func finish()
+}
+
+extension BlockingClient {
+    package func configure(_ hub: GatewayHub) {}
 }
 
 extension Simulation {
@@ -21,9 +28,11 @@ extension Simulation {
         run(until: now + microseconds, isDone)
     }
 
-    /// Connects to the node with the id `node`.
-    package func connect(to node: Int, isAMQP: Bool) -> BlockingClientSocket {
-        BlockingClientSocket(open("guest", to: node - 1), isAMQP: isAMQP, in: self)
+    /// Connects to the node with the id `node`. With `logsIn`, the port requires authentication.
+    package func connect(to node: Int, isAMQP: Bool, logsIn: Bool = false) -> BlockingClientSocket {
+        let socket = open("guest", to: node - 1)
+        socket.mustLogIn = logsIn
+        return BlockingClientSocket(socket, isAMQP: isAMQP, in: self)
     }
 }
 

@@ -279,9 +279,10 @@ package final class Simulation {
 
     private func install(_ node: Node, on machine: Machine) {
         plan.subscriptions?.configure(node.replica)
-        machine.serve(
+        let (hub, _) = machine.serve(
             plan.gateways, kafka: plan.kafka, amqp: AMQPSettings(), rocketMQ: plan.rocketMQSettings,
             ticksPerGatewayTick: 3)
+        blockingClient?.configure(hub)
         machine.runtime?.onRoleChange = { [unowned self, unowned machine] change in
             self.trace.mix(change.term)
             self.logEvent("node \(machine.id)", "\(change.role)", "term \(change.term)")

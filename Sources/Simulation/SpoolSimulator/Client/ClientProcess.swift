@@ -18,14 +18,19 @@ class ClientProcess {
     /// Calls without a result: name and start time, by number.
     private var calls: [Int: (name: String, time: UInt64)] = [:]
     private var callCount = 0
+    /// A token that the process fails to replace, and the time until which it does, in microseconds.
+    private var staleToken: (text: String, end: UInt64)?
 
     required init(_ run: ClientRun, slot: Int) throws {
         run.processCount += 1
         self.run = run
         self.slot = slot
         number = run.processCount
-        network = SimulatedClientNetwork(run.simulation, seed: run.random.next())
-        engine = try ClientEngine(run.settings, network: network)
+        network = SimulatedClientNetwork(run.simulation, seed: run.random.next(), logsIn: run.issuer != nil)
+        var settings = run.settings
+        if run.issuer != nil { settings.credentials = .oauth { fatalError("the network provides the tokens") } }
+        engine = try ClientEngine(settings, network: network)
+        network.token = { [unowned self] in fetchToken() }
         network.shouldBreak = { [unowned run] in run.happens(.brokenConnection) }
         network.dial = { [unowned run, dial = network.dial] in LaggingSocket(dial($0, $1), run) }
     }
@@ -33,6 +38,13 @@ class ClientProcess {
     var name: String { "\(Self.self) \(number)" }
     /// Name of a call that has waited since before `time`.
     func call(before time: UInt64) -> String? { calls.values.filter { $0.time < time }.map(\.name).min() }
+
+    private func fetchToken() -> String {
+        if let staleToken, run.simulation.now < staleToken.end { return staleToken.text }
+        let token = run.issuer?.token(at: network.wallMilliseconds) ?? ""
+        if run.happens(.staleToken) { staleToken = (token, run.simulation.now + run.random.between(0...8_000_000)) }
+        return token
+    }
 
     func start() {}
     /// Ends the work in an orderly way.
@@ -56,6 +68,13 @@ class ClientProcess {
     }
 
     final func fail(_ reason: String) { run.simulation.fail("client: \(name): \(reason)") }
+
+    /// Fails the run for a permanent error. A login with an expired token only ends the process.
+    final func fail(_ action: String, with error: HoldfastError) {
+        guard error.code == .authenticationFailed else { return fail("\(action) fails: \(error)") }
+        hasEnded = true
+    }
+
     final func chance(_ perMille: Int) -> Bool { run.random.chance(perMille: perMille) }
 
     /// Runs `action` after a random time of at most `milliseconds`.
@@ -73,7 +92,7 @@ class ClientProcess {
             guard calls.removeValue(forKey: callCount) != nil else { return fail("\(name) ends twice") }
             if case .failure(let error) = result {
                 log("error", "\(name): \(error)\(error.mayBeStored ? "; may be stored" : "")")
-                if !error.isRetriable, !hasEnded, !codes.contains(error.code) { fail("\(name) fails: \(error)") }
+                if !error.isRetriable, !hasEnded, !codes.contains(error.code) { fail(name, with: error) }
             }
             completion(result)
         }

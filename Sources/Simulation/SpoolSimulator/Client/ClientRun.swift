@@ -1,6 +1,7 @@
 import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastClient
+import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastRecords
@@ -12,14 +13,14 @@ import HoldfastSpool
 /// faults of the cluster and their own. The run depends only on the seed.
 package final class ClientRun: BlockingClient {
     enum Fault: CaseIterable {
-        case kill, silentEnd, stop, pause, brokenConnection, lateRequest, slowLoop, abort, repeatedBatch
+        case kill, silentEnd, stop, pause, brokenConnection, lateRequest, slowLoop, abort, repeatedBatch, staleToken
 
         /// Highest chance at each occasion, in thousandths.
         var chance: Int {
             switch self {
             case .kill, .stop, .pause: 6
             case .brokenConnection, .lateRequest, .slowLoop: 20
-            case .abort, .repeatedBatch, .silentEnd: 120
+            case .abort, .repeatedBatch, .silentEnd, .staleToken: 120
             }
         }
     }
@@ -38,6 +39,8 @@ package final class ClientRun: BlockingClient {
 
     let simulation: Simulation
     private(set) var settings: ClientSettings
+    /// Nil if the applications do not log in.
+    let issuer: SimulatedIssuer?
     var random: SimulationRandom
     var history = ClientHistory()
     /// Offset in each partition of "input" before which the workers have finished all records.
@@ -63,6 +66,7 @@ package final class ClientRun: BlockingClient {
         random = SimulationRandom(seed: plan.seed ^ 0x636c_6965_6e74)
         plan.kafka.groups.consumerSessionMilliseconds = random.pick([1_000, 3_000])
         plan.kafka.groups.consumerHeartbeatMilliseconds = 250
+        issuer = plan.usesTokens ? SimulatedIssuer() : nil
         simulation = Simulation(plan: plan, trace: trace)
         let addresses = (1...plan.machines + plan.spares).map { "node\($0):\(9000 + $0)" }
         settings = ClientSettings(bootstrap: addresses, amqp: addresses)
@@ -87,6 +91,8 @@ package final class ClientRun: BlockingClient {
     }
 
     // MARK: Phases
+
+    package func configure(_ hub: GatewayHub) { if issuer != nil { SimulatedIssuer.register(with: hub) } }
 
     package func prepare() {
         checking {

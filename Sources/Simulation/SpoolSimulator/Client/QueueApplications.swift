@@ -46,7 +46,7 @@ final class Subscriber: ClientProcess {
                 within(run.happens(.slowLoop) ? 1_500 : 10) { self.settle(tag, number) }
                 if prefetch == nil { machine?.pull() }
             case .empty: within(300) { self.machine?.pull() }
-            case .failed(let error): error.isRetriable ? within(1, stop) : fail("consuming fails: \(error)")
+            case .failed(let error): error.isRetriable ? within(1, stop) : fail("consuming", with: error)
             case .subscribed, .lost: break
             }
         }

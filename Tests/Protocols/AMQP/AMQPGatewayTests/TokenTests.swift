@@ -75,11 +75,26 @@ struct TokenTests {
 
     @Test func aBlockedConnectionCanRenewItsToken() throws {
         let client = try connect(SigningKey.first.token(groups: ["team"], expiry: 1 << 42))
-        try client.call(.publish("unconfirmed"))
         cluster.setLinks(of: follower, up: false)
-        cluster.nodes.run(milliseconds: 15_000)
+        client.send(.publish("kept"))
+        cluster.nodes.run(milliseconds: 6_000)
         #expect(try client.replies().last?.method == .connectionBlocked(reason: "no leader"))
         try client.expect([.updateSecretOk], for: .publish("deferred"), renewal(token()))
+    }
+
+    /// The rate quota delays the last publish, and the renewal behind it, beyond the token's expiry.
+    @Test(arguments: [false, true]) func aThrottledConnectionOutlivesItsToken(renews: Bool) throws {
+        let change = RateQuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("oauth:ann"), client: nil), changes: [change])))
+        let client = try connect()
+        let bodies = [String(repeating: "x", count: 40_000), "late"]
+        for body in bodies { try client.call(.publish(body)) }
+        if renews { client.send(renewal(SigningKey.first.token(groups: ["team"], expiry: 1 << 42))) }
+        cluster.nodes.run(milliseconds: 8_000)
+        #expect(client.socket.link?.hasTokenExpired == true)
+        cluster.nodes.run(milliseconds: 40_000)
+        #expect(try admin.drain() == bodies)
+        #expect((client.socket.link?.isOpen == true) == renews)
     }
 
     @Test func onlyAWrongTokenIsCalledRefused() throws {

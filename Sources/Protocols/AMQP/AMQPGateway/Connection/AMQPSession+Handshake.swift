@@ -124,7 +124,7 @@ extension AMQPSession {
         case "PLAIN": credentials = ClientLink.plainCredentials(ByteSlice(response))
         case "AMQPLAIN": credentials = try Self.tableCredentials(response)
         case "EXTERNAL", "ANONYMOUS": credentials = nil
-        default: throw AMQPError(.commandInvalid, "unknown authentication mechanism '\(mechanism)'")
+        default: throw AMQPError(.commandInvalid, "unknown authentication mechanism '\(mechanism.clipped(to: 20))'")
         }
         guard link.mustLogIn else { return try admitGuest(named: credentials?.name) }
         if mechanism == "EXTERNAL" {

@@ -23,7 +23,8 @@ extension KafkaSession {
         if isKnown { return respond(header, response) }
         response.errorCode = .unsupportedSaslMechanism
         respond(header, response)
-        link.close(reason: "SASL mechanism \(request.mechanism) is not supported")
+        // Names have at most 20 characters (RFC 4422, section 3.1). A longer one may be a secret in the wrong field.
+        link.close(reason: "SASL mechanism \(request.mechanism.clipped(to: 20)) is not supported")
     }
 
     /// Handles a SASL message after version 0 of the handshake. That form has no error codes, so a refused client only

@@ -118,9 +118,9 @@ struct TokenTests {
         #expect(try produce(connect(groups: ["other"])) == .topicAuthorizationFailed)
     }
 
-    @Test func aDenyRuleClosesTheConnections() throws {
+    @Test(arguments: ["User:oauth:ann", "Group:team"]) func aDenyRuleClosesTheConnections(_ name: String) throws {
         let client = try connect(to: (try cluster.elect() + 1) % 3)
-        #expect(try addRule(for: "User:oauth:ann", on: nil) == .none)
+        #expect(try addRule(for: ByteString(name), on: nil) == .none)
         cluster.run(milliseconds: 200)
         #expect(client.connection.closeReason == "an ACL has locked out user oauth:ann")
         #expect(try addRule(for: "Group:*", on: nil) == .invalidRequest)
