@@ -7,13 +7,18 @@ import hmac
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from holdfast_cluster.nodes import Cluster, Node
+from typing import Protocol
 
 
-def key_file(cluster: Cluster) -> Path:
+class KeyOwner(Protocol):
+    """The part of `nodes.Cluster` that its key depends on."""
+
+    directory: Path
+
+    def environment(self) -> dict[str, str] | None: ...
+
+
+def key_file(cluster: KeyOwner) -> Path:
     """Path of the cluster's key. If the file is missing, it gets the key of a formatted node, or else a new one."""
     path = cluster.directory.absolute() / "cluster.key"
     if not path.exists():
@@ -23,7 +28,7 @@ def key_file(cluster: Cluster) -> Path:
     return path
 
 
-def admin_token(cluster: Cluster) -> str:
+def admin_token(cluster: KeyOwner) -> str:
     """Token for the header "Authorization: Bearer", as `holdfast token` prints it."""
     key = key_file(cluster).read_bytes()
     if len(key) != 32:  # The file holds the key as text.
@@ -31,7 +36,7 @@ def admin_token(cluster: Cluster) -> str:
     return "admin-" + hmac.digest(key, b"holdfast admin token\0admin", "sha256").hex()
 
 
-def keyed_environment(cluster: Cluster) -> dict[str, str]:
+def keyed_environment(cluster: KeyOwner) -> dict[str, str]:
     """Environment for commands that need the key. Builds without keys ignore the variable, but would refuse a flag."""
     return {
         **(cluster.environment() or os.environ),
@@ -40,12 +45,12 @@ def keyed_environment(cluster: Cluster) -> dict[str, str]:
     }
 
 
-def link_key(node: Node) -> None:
+def link_key(cluster: KeyOwner, admin: str) -> None:
     """Links .cluster/.keys/HOST:PORT to the key. There `holdfast` finds the key for a local admin address."""
-    folder = node.cluster.directory.parent / ".keys"
+    folder = cluster.directory.parent / ".keys"
     folder.mkdir(exist_ok=True)
     for link in folder.iterdir():
-        if link.name == node.admin or not link.exists():
+        if link.name == admin or not link.exists():
             link.unlink(missing_ok=True)
     with suppress(FileExistsError):  # A cluster in another network namespace has just taken the same address.
-        (folder / node.admin).symlink_to(key_file(node.cluster))
+        (folder / admin).symlink_to(key_file(cluster))

@@ -206,7 +206,7 @@ class Node:
             return
         self.check_ports()
         if self.cluster.node_type is Node:  # Other types are not on loopback.
-            link_key(self)
+            link_key(self.cluster, self.admin)
         command = self.serve_command()
         if self.cluster.ephemeral and shutil.which("setpriv"):
             # If the test process is killed, the kernel ends its nodes, too.

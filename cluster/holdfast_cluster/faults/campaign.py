@@ -13,14 +13,14 @@ from typing import Any
 from holdfast_cluster.certificates import encrypted_node, make_node_certificates
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import links, report, storage
-from holdfast_cluster.faults.catalogue import FAULTS, Fault, classes_of
+from holdfast_cluster.faults.catalogue import FAULTS, classes_of, family_of
 from holdfast_cluster.faults.checkers import Checkers
 from holdfast_cluster.faults.machines import ClockNode, MovingNode, why_no_compiler
 from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.outcomes import READ_AGAIN, Outcome, RunFolder
 from holdfast_cluster.faults.placed import Network, PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork
-from holdfast_cluster.faults.rounds import Round, read_again
+from holdfast_cluster.faults.rounds import Fault, Round, read_again
 from holdfast_cluster.faults.stage import GrownStage, Stage
 from holdfast_cluster.paths import default_root, require_binary
 from holdfast_cluster.ports import Ports, on_free_ports
@@ -151,10 +151,10 @@ class Campaign:
                 self.play("links", [(FAULTS["isolate-leader"], self.arguments.seed + self.arguments.rounds + attempt)])
 
     def print_list(self) -> int:
-        for fault in sorted((FAULTS[name] for name in classes_of(self.arguments.only)), key=lambda fault: fault.family):
+        for fault in sorted((FAULTS[name] for name in classes_of(self.arguments.only)), key=family_of):
             reason = self.why_not(fault)
             remark = f"  [cannot run here: {reason}]" if reason else ""
-            print(f"{fault.name:<21}{fault.family:<11}{fault.words}{remark}")
+            print(f"{fault.name:<21}{family_of(fault):<11}{fault.words}{remark}")
         return 0
 
     def why_not(self, fault: Fault) -> str | None:

@@ -3,38 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.rounds import Round
-
-
-Inject = Callable[["Round"], None]
-
-
-@dataclass(frozen=True)
-class Fault:
-    """A fault class. `inject` breaks something for a while and may heal it.
-
-    words: description for --list; stage: kind of network, disks and nodes, see `Campaign`; needs: abilities that the
-    network or the machine must have; second: whether a second fault may follow while the cluster recovers;
-    control_loses: whether a leader goes on without a majority for a moment, so that leader-only acks must lose records.
-    """
-
-    name: str
-    words: str
-    inject: Inject
-    stage: str = "links"
-    needs: frozenset[str] = frozenset()
-    second: bool = True
-    control_loses: bool = False
-
-    @property
-    def family(self) -> str:
-        module = self.inject.__module__.rpartition(".")[2]
-        return next(family for family, modules in FAMILIES.items() if module in modules)
-
+from holdfast_cluster.faults.rounds import Fault, Inject
 
 FAULTS: dict[str, Fault] = {}
 # Each family, with the modules that define its classes
@@ -68,6 +38,11 @@ def fault(
     return register
 
 
+def family_of(fault: Fault) -> str:
+    module = fault.inject.__module__.rpartition(".")[2]
+    return next(family for family, modules in FAMILIES.items() if module in modules)
+
+
 def classes_of(names: Collection[str] | None) -> list[str]:
     """Names of the classes that `names` select; each is a class or a family. All classes if there are none."""
-    return [one.name for one in FAULTS.values() if not names or one.name in names or one.family in names]
+    return [one.name for one in FAULTS.values() if not names or one.name in names or family_of(one) in names]

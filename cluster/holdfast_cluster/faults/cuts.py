@@ -4,9 +4,9 @@ import signal
 import time
 from collections.abc import Iterable
 
-from holdfast_cluster.faults.catalogue import Inject, fault
+from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.links import Pair
-from holdfast_cluster.faults.rounds import Round
+from holdfast_cluster.faults.rounds import Inject, Round
 from holdfast_cluster.nodes import Node
 
 

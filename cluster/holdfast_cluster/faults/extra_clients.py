@@ -6,40 +6,36 @@ Classes reach them through the stage, because `cluster/faults --help` loads the 
 from __future__ import annotations
 
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Producer
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.bulk import KafkaWriter, running, write_records
 from holdfast_cluster.faults.records import RecordTraffic
-from holdfast_cluster.faults.rounds import LIVENESS_SECONDS
+from holdfast_cluster.faults.testbed import LIVENESS_SECONDS, Testbed
 from holdfast_cluster.history import QUIET
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
 
 
 class ExtraClients:
-    def __init__(self, stage: Stage) -> None:
-        self.stage = stage
+    def __init__(self, testbed: Testbed, replace_topic: Callable[[], str]) -> None:
+        self.testbed, self.replace_topic = testbed, replace_topic
 
     @contextmanager
     def filling(self, topic: str, size: int) -> Generator[KafkaWriter]:
         """Writes records of `size` bytes at full speed. Yields the producer when the first one is acknowledged."""
-        with running(writer := KafkaWriter(self.stage.cluster.bootstrap, topic, size)):
+        with running(writer := KafkaWriter(self.testbed.cluster.bootstrap, topic, size)):
             writer.wait_for(size, LIVENESS_SECONDS)
             yield writer
 
     def burst(self, topic: str, total: float) -> None:
-        write_records(self.stage.cluster.bootstrap, topic, total)
+        write_records(self.testbed.cluster.bootstrap, topic, total)
 
     @contextmanager
     def advised_producer(self) -> Generator[RecordTraffic]:
         """Yields the traffic of a producer at the first site that has only the timeout that the handbook advises."""
-        traffic = RecordTraffic(self.stage, self.stage.replace_topic(), [("all", True, 0.025)], "advised")
+        traffic = RecordTraffic(self.testbed, self.replace_topic(), [("all", True, 0.025)], "advised")
         try:
             traffic.open()
             traffic.resume()
@@ -53,7 +49,11 @@ class ExtraClients:
         """Writes a record. Returns the seconds by which its append time is after the answer, or before the request."""
         answers, sent = [], time.time()
         producer = Producer(
-            {"bootstrap.servers": self.stage.cluster.bootstrap, **QUIET, "message.timeout.ms": LIVENESS_SECONDS * 1000}
+            {
+                "bootstrap.servers": self.testbed.cluster.bootstrap,
+                **QUIET,
+                "message.timeout.ms": LIVENESS_SECONDS * 1000,
+            }
         )
         producer.produce(topic, b"now", on_delivery=lambda error, message: answers.append((error, message.timestamp())))
         producer.flush()

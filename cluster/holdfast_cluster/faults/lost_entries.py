@@ -15,8 +15,9 @@ from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.cuts import both_ways, cut, place
 from holdfast_cluster.faults.disks import await_sealed_segment, flip
 from holdfast_cluster.faults.placed import placed
-from holdfast_cluster.faults.rounds import LIVENESS_SECONDS, Round
+from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.faults.segments import HEADER, Entry, hinted_index, newest_entries
+from holdfast_cluster.faults.testbed import LIVENESS_SECONDS
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 

@@ -10,7 +10,8 @@ from holdfast_cluster.faults.cuts import both_ways, fired, place
 from holdfast_cluster.faults.machines import MovingNode
 from holdfast_cluster.faults.narrowing import narrow, required
 from holdfast_cluster.faults.placed import highest_term
-from holdfast_cluster.faults.rounds import LIVENESS_SECONDS, Round
+from holdfast_cluster.faults.rounds import Round
+from holdfast_cluster.faults.testbed import LIVENESS_SECONDS
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Closed, Connection

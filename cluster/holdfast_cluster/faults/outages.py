@@ -8,8 +8,9 @@ from holdfast_cluster.faults.crashes import new_leader
 from holdfast_cluster.faults.cuts import both_ways, cut, fired, node_pairs, place
 from holdfast_cluster.faults.disks import cut_power
 from holdfast_cluster.faults.narrowing import narrow, required
-from holdfast_cluster.faults.rounds import LIVENESS_SECONDS, Round
+from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.faults.storage import ForgetfulStorage
+from holdfast_cluster.faults.testbed import LIVENESS_SECONDS
 from holdfast_cluster.nodes import Node
 
 OUTAGE_SECONDS = 60

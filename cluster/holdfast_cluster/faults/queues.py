@@ -6,16 +6,13 @@ import time
 from collections.abc import Container, Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.amqp_link import Link, Refusal
 from holdfast_cluster.faults.sites import ClientSite, ask_all, wait_served
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.waiting import wait_until
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
-
 
 PROGRAM = Path(__file__).with_name("queue_client.py")
 QUEUES = ("jobs-a", "jobs-b")
@@ -30,8 +27,8 @@ RATE_SHARE = 0.1
 
 
 class QueueTraffic:
-    def __init__(self, stage: Stage) -> None:
-        self.stage = stage
+    def __init__(self, testbed: Testbed) -> None:
+        self.testbed = testbed
         self.sites = []
         # Time until which a node must keep its AMQP connections in this round, by its number
         self.healthy_until = {}
@@ -40,7 +37,7 @@ class QueueTraffic:
     def _link(self) -> Generator[Link]:
         """A connection of the suite itself, which no fault disturbs."""
         try:
-            with Link(self.stage.leader().amqp, 20) as link:
+            with Link(self.testbed.leader().amqp, 20) as link:
                 link.log_in()
                 yield link
         except Refusal as error:
@@ -56,20 +53,22 @@ class QueueTraffic:
             return None
 
     def open(self) -> None:
-        stage = self.stage
+        testbed = self.testbed
         wait_until(lambda: self._counts(is_passive=False), 30, "the queues to be declared")
         for number, habits in enumerate(HABITS, 1):
             name = f"c{number}"
             self.sites.append(
-                ClientSite(name, stage.network.prefix(name), stage.directory / f"queues-{number}.log", PROGRAM)
+                ClientSite(name, testbed.network.prefix(name), testbed.directory / f"queues-{number}.log", PROGRAM)
             )
-            addresses = [stage.network.site_address(name, node.number, node.amqp_port) for node in stage.cluster.nodes]
+            addresses = [
+                testbed.network.site_address(name, node.number, node.amqp_port) for node in testbed.cluster.nodes
+            ]
             self.sites[-1].ask(
                 "begin",
                 site=name,
                 addresses=addresses[number:] + addresses[:number],
                 queues=QUEUES,
-                rate=stage.rate * RATE_SHARE,
+                rate=testbed.rate * RATE_SHARE,
                 echo_node=number,
                 echo_address=addresses[number - 1],
                 **habits,

@@ -6,17 +6,14 @@ import time
 from array import array
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.sites import ClientSite, ask_all, wait_served
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.history import Record, RoundVerdict, judge_again, read_all, read_each, record
 from holdfast_cluster.waiting import wait_until
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
-
 
 PARTITIONS = 3
 SIZE = 100
@@ -27,9 +24,9 @@ class RecordTraffic:
     stage's rate. timeouts: a key of `client.TIMEOUTS`."""
 
     def __init__(
-        self, stage: Stage, topic: str, writers: Sequence[tuple[str, bool, float]], timeouts: str = "quick"
+        self, testbed: Testbed, topic: str, writers: Sequence[tuple[str, bool, float]], timeouts: str = "quick"
     ) -> None:
-        self.stage, self.topic, self.writers, self.timeouts, self.sites = stage, topic, writers, timeouts, []
+        self.testbed, self.topic, self.writers, self.timeouts, self.sites = testbed, topic, writers, timeouts, []
         # For each partition: the offset at which the round began, and the records of all judged rounds
         self.began_at = [0] * PARTITIONS
         self.archive = [array("q") for _ in range(PARTITIONS)]
@@ -37,10 +34,10 @@ class RecordTraffic:
         self.found = None
 
     def open(self) -> None:
-        stage = self.stage
+        testbed = self.testbed
         for number, (acks, idempotent, share) in enumerate(self.writers, 1):
-            name, log = f"c{number}", stage.directory / f"{self.topic}-c{number}.log"
-            self.sites.append(ClientSite(name, stage.network.prefix(name), log))
+            name, log = f"c{number}", testbed.directory / f"{self.topic}-c{number}.log"
+            self.sites.append(ClientSite(name, testbed.network.prefix(name), log))
             self.sites[-1].ask(
                 "begin",
                 site=name,
@@ -48,8 +45,8 @@ class RecordTraffic:
                 acks=acks,
                 idempotent=idempotent,
                 size=SIZE,
-                rate=stage.rate * share,
-                bootstrap=stage.cluster.bootstrap,
+                rate=testbed.rate * share,
+                bootstrap=testbed.cluster.bootstrap,
                 topic=self.topic,
                 partitions=PARTITIONS,
                 bases=[0] * PARTITIONS,
@@ -80,7 +77,9 @@ class RecordTraffic:
 
     def read_back(self, read_seconds: float, wait_seconds: float) -> None:
         """Reads the records of the round, and waits for the consumers. The checker reports those that are behind."""
-        self.found = read_all(self.stage.cluster.bootstrap, self.topic, PARTITIONS, read_seconds, starts=self.began_at)
+        self.found = read_all(
+            self.testbed.cluster.bootstrap, self.topic, PARTITIONS, read_seconds, starts=self.began_at
+        )
         ends = self._ends()
         with suppress(ClusterError):
             wait_until(
@@ -107,7 +106,7 @@ class RecordTraffic:
 
     def read_again(self, seconds: float) -> RoundVerdict:
         """Reads the records of all judged rounds again and judges them. Skips those that are being written."""
-        records = read_each(self.stage.cluster.bootstrap, self.topic, PARTITIONS, seconds)
+        records = read_each(self.testbed.cluster.bootstrap, self.topic, PARTITIONS, seconds)
         old = (found for found in records if found[1] < self.began_at[found[0]])
         return judge_again(self.archive, old, SIZE)
 

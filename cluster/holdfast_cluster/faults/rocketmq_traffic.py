@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from holdfast_cluster import remoting
 from holdfast_cluster.errors import ClusterError
@@ -14,11 +14,8 @@ from holdfast_cluster.faults.rocketmq_client import name_of
 from holdfast_cluster.faults.rocketmq_history import EVENTS, SUITE, Event, Read, RocketMQChecker
 from holdfast_cluster.faults.rocketmq_link import BROKEN, Link, log
 from holdfast_cluster.faults.sites import SITES, ClientSite, ask_all, wait_served
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.waiting import wait_until
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
-
 
 PROGRAM = Path(__file__).with_name("rocketmq_client.py")
 TOPIC = "events"
@@ -38,8 +35,8 @@ RATE_SHARE = 0.015
 
 
 class RocketMQTraffic:
-    def __init__(self, stage: Stage, partitions: int) -> None:
-        self.stage = stage
+    def __init__(self, testbed: Testbed, partitions: int) -> None:
+        self.testbed = testbed
         self.sites, self.events, self.refusals = [], [], []
         # This checker only tells when the readers have caught up. The verdict comes from the saved history.
         self.checker = RocketMQChecker((*SITES, SUITE))
@@ -48,7 +45,7 @@ class RocketMQTraffic:
     def at_leader(self, work: Callable[[Link], object]) -> bool:
         """Runs `work(link)` on a connection that no fault disturbs. Returns False if the leader has just changed."""
         try:
-            with Link(self.stage.leader().rocketmq, 20) as link:
+            with Link(self.testbed.leader().rocketmq, 20) as link:
                 work(link)
             return True
         except BROKEN as error:
@@ -56,20 +53,20 @@ class RocketMQTraffic:
             return False
 
     def open(self) -> None:
-        stage = self.stage
+        testbed = self.testbed
         wait_until(
             lambda: self.at_leader(lambda link: [link.brokers(f"%RETRY%readers-{site}") for site in SITES]),
             30,
             "the retry topics to be created",
         )
         self.sites += [
-            ClientSite(name, stage.network.prefix(name), stage.directory / f"rocketmq-{name}.log", PROGRAM)
+            ClientSite(name, testbed.network.prefix(name), testbed.directory / f"rocketmq-{name}.log", PROGRAM)
             for name in SITES
         ]
         for number, site in enumerate(self.sites):
-            nodes = stage.cluster.nodes[number:] + stage.cluster.nodes[:number]
+            nodes = testbed.cluster.nodes[number:] + testbed.cluster.nodes[:number]
             addresses = {
-                node.rocketmq_broker: stage.network.site_address(site.name, node.number, node.broker_port)
+                node.rocketmq_broker: testbed.network.site_address(site.name, node.number, node.broker_port)
                 for node in nodes
             }
             site.ask(
@@ -79,7 +76,7 @@ class RocketMQTraffic:
                 topic=TOPIC,
                 partitions=len(self.offsets),
                 group=f"readers-{site.name}",
-                rate=stage.rate * RATE_SHARE,
+                rate=testbed.rate * RATE_SHARE,
             )
 
     def resume(self, is_brief: bool) -> None:

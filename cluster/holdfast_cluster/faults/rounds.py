@@ -7,17 +7,18 @@ import signal
 import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.faults.catalogue import Fault
 from holdfast_cluster.faults.links import KernelNetwork
 from holdfast_cluster.faults.narrowing import narrow, required
 from holdfast_cluster.faults.outcomes import CONTROL, READ_AGAIN, Outcome
 from holdfast_cluster.faults.placed import compare_nodes, placed
 from holdfast_cluster.faults.proxied import ProxyNetwork
 from holdfast_cluster.faults.sites import ClientSite
+from holdfast_cluster.faults.testbed import LIVENESS_SECONDS
 from holdfast_cluster.nodes import Node
 
 if TYPE_CHECKING:
@@ -25,13 +26,33 @@ if TYPE_CHECKING:
 
 
 WARM_UP = 0.5
-LIVENESS_SECONDS = 30
 READ_SECONDS = 60
 READ_AGAIN_SECONDS = 600
 # A monotonic time that is never reached. JSON has no infinity.
 NEVER = 1e15
 
 T = TypeVar("T")
+
+
+Inject = Callable[["Round"], None]
+
+
+@dataclass(frozen=True)
+class Fault:
+    """A fault class. `inject` breaks something for a while and may heal it.
+
+    words: description for --list; stage: kind of network, disks and nodes, see `Campaign`; needs: abilities that the
+    network or the machine must have; second: whether a second fault may follow while the cluster recovers;
+    control_loses: whether a leader goes on without a majority for a moment, so that leader-only acks must lose records.
+    """
+
+    name: str
+    words: str
+    inject: Inject
+    stage: str = "links"
+    needs: frozenset[str] = frozenset()
+    second: bool = True
+    control_loses: bool = False
 
 
 def finish(outcome: Outcome, stage: Stage) -> Outcome:

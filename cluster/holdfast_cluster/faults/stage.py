@@ -23,11 +23,11 @@ from holdfast_cluster.faults.resources import Resources
 from holdfast_cluster.faults.shares.share_traffic import DEAD_LETTER_TOPICS, ShareTraffic
 from holdfast_cluster.faults.sites import ClientSite
 from holdfast_cluster.faults.storage import PlainStorage
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.history import QUIET
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.ports import Ports
-from holdfast_cluster.waiting import wait_until
 
 TOPIC = "faults"
 # Small files, so that nodes begin new segments and take snapshots during the faults.
@@ -66,18 +66,30 @@ class Stage:
         nodes: int = 3,
         node_type: type[PlacedNode] = PlacedNode,
     ) -> None:
-        self.name, self.network, self.storage, self.rate = name, network, storage, rate
+        self.name, self.network, self.storage = name, network, storage
         self.directory = default_root() / "faults" / name
         # A killed run may have left files. Its processes have exited with it.
         shutil.rmtree(self.directory, ignore_errors=True)
         self.number = next(_serial_numbers)
-        self.records = RecordTraffic(self, TOPIC, WRITERS)
-        self.control = RecordTraffic(self, CONTROL, CONTROL_WRITERS)
-        self.kafka = kafka_traffic.KafkaTraffic(self, PARTITIONS)
-        self.queues = QueueTraffic(self)
-        self.rocketmq = rocketmq_traffic.RocketMQTraffic(self, PARTITIONS)
-        self.shares = ShareTraffic(self, PARTITIONS)
-        self.extras = ExtraClients(self)
+        network.bind(ports)
+        self.cluster = Cluster.create(
+            self.directory,
+            nodes,
+            ports,
+            binary,
+            ephemeral=True,
+            serve_options=(*SERVE_SETTINGS, *storage.serve_settings),
+            format_options=LOG_SETTINGS,
+            node_type=lambda cluster, n: node_type(cluster, n, network),
+        )
+        self.testbed = testbed = Testbed(self.cluster, network, self.directory, rate)
+        self.records = RecordTraffic(testbed, TOPIC, WRITERS)
+        self.control = RecordTraffic(testbed, CONTROL, CONTROL_WRITERS)
+        self.kafka = kafka_traffic.KafkaTraffic(testbed, PARTITIONS)
+        self.queues = QueueTraffic(testbed)
+        self.rocketmq = rocketmq_traffic.RocketMQTraffic(testbed, PARTITIONS)
+        self.shares = ShareTraffic(testbed, self.rocketmq, PARTITIONS)
+        self.extras = ExtraClients(testbed, self.replace_topic)
         # All workloads, by their names in a round's histories
         self.workloads = {
             "records": self.records,
@@ -90,17 +102,6 @@ class Stage:
         self.round = 0
         # The topic that only the present round has; none before the first round
         self.round_topics = set()
-        network.bind(ports)
-        self.cluster = Cluster.create(
-            self.directory,
-            nodes,
-            ports,
-            binary,
-            ephemeral=True,
-            serve_options=(*SERVE_SETTINGS, *storage.serve_settings),
-            format_options=LOG_SETTINGS,
-            node_type=lambda cluster, n: node_type(cluster, n, network),
-        )
 
     def open(self) -> None:
         self._start_cluster()
@@ -131,7 +132,7 @@ class Stage:
     # Interface for rounds
 
     def leader(self) -> Node:
-        return wait_until(self.cluster.leader, 30, "a leader")
+        return self.testbed.leader()
 
     def followers(self) -> list[Node]:
         leader = self.leader()

@@ -15,13 +15,12 @@ from holdfast_cluster.paths import REPOSITORY, default_root
 from holdfast_cluster.planted import main as planted
 from holdfast_cluster.processes import lock, running_as
 from holdfast_cluster.test_runner.parts import Part, run_parts, say
-from holdfast_cluster.test_runner.reports import Counts
+from holdfast_cluster.test_runner.reports import Counts, append_history
 from holdfast_cluster.test_runner.runs import PROGRAMS, PYTHON_TESTS, RESULTS, PythonRun, SwiftRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
 from holdfast_cluster.test_runner.style import changed_paths, check_style, check_types
 from holdfast_cluster.test_runner.tiers import (
     TIERS,
-    append_history,
     clean_commit,
     current_commit,
     describe_left,

@@ -1,10 +1,12 @@
-"""Counts the results of tests from JUnit reports."""
+"""Counts the results of tests from JUnit reports, and keeps the history of complete runs."""
 
+import time
 import xml.etree.ElementTree as ElementTree
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from holdfast_cluster.paths import default_root
 from holdfast_cluster.test_runner.tiers import SLOW_SWIFT_TEST
 
 
@@ -59,3 +61,17 @@ def summary(element):
     """Message of a failed or skipped test on one line, cut to 300 characters."""
     words = " ".join((element.get("message") or element.text or "no reason given").split())
     return words if len(words) <= 300 else words[:300] + " …"
+
+
+def append_history(commit: str, tier: str, seconds: float, counts: Counts) -> None:
+    result = "failed" if counts.problems else "passed"
+    with open(default_root() / "test-history", "a") as file:
+        print(
+            time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime()),
+            commit,
+            tier,
+            f"{seconds / 60:.1f} min",
+            result,
+            f"({counts.passed} of {counts.passed + len(counts.problems)} tests)",
+            file=file,
+        )

@@ -1,18 +1,12 @@
-"""The tiers of tests, and the history of complete runs."""
+"""The tiers of tests, and the commit on which they have passed."""
 
 from __future__ import annotations
 
 import os
 import subprocess
-import time
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from holdfast_cluster.paths import REPOSITORY, default_root
-
-if TYPE_CHECKING:
-    from holdfast_cluster.test_runner.reports import Counts
-
 
 # Each tier includes those before it. Only the last three have complete runs.
 TIERS = ("quick", "fast", "release", "all")
@@ -65,17 +59,3 @@ def take_release_pass(commit: str | None) -> bool:
     has_passed = path.exists() and path.read_text() == commit
     path.unlink(missing_ok=True)
     return has_passed
-
-
-def append_history(commit: str, tier: str, seconds: float, counts: Counts) -> None:
-    result = "failed" if counts.problems else "passed"
-    with open(default_root() / "test-history", "a") as file:
-        print(
-            time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime()),
-            commit,
-            tier,
-            f"{seconds / 60:.1f} min",
-            result,
-            f"({counts.passed} of {counts.passed + len(counts.problems)} tests)",
-            file=file,
-        )

@@ -1,6 +1,7 @@
 """Rules for the imports of the Python in cluster/."""
 
 import ast
+import graphlib
 import re
 import sys
 
@@ -35,6 +36,19 @@ def needs(program):
     return files, packages - sys.stdlib_module_names - {PACKAGE.name}
 
 
+def import_cycle(sources):
+    """Modules that import each other in a circle, or None. `sources` has the text of each module by its dotted name.
+
+    Imports in functions and under TYPE_CHECKING count, too: a reader must follow them all the same.
+    """
+    graph = {module: set(imports(source)) & sources.keys() for module, source in sources.items()}
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        return error.args[1][::-1]
+    return None
+
+
 def imports_a_test(source):
     return any(
         part in ("tests", "conftest") or (part.startswith("test_") and part != "test_runner")
@@ -55,6 +69,26 @@ def test_the_check_finds_a_package_that_a_function_of_another_module_imports():
 def test_a_build_needs_only_the_files_that_the_image_gets():
     assert "!cluster/holdfast_cluster/*.py" in (REPOSITORY / ".dockerignore").read_text().split()
     assert {path.parent for path in needs("builds.py")[0]} == {PACKAGE}
+
+
+def test_the_package_has_no_import_cycle():
+    sources = {
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path.read_text()
+        for path in PACKAGE.rglob("*.py")
+    }
+    assert "holdfast_cluster.faults.stage" in sources
+    # `import_cycle` follows only absolute imports.
+    assert [name for name, text in sources.items() if re.search(r"^ *from \.", text, re.MULTILINE)] == []
+    assert import_cycle(sources) is None, "move what these modules share to a module that imports none of them"
+
+
+@pytest.mark.parametrize(
+    "last", ("import p.a", "from p import a", "def f():\n from p.a import x", "if TYPE_CHECKING:\n from p.a import X")
+)
+def test_the_check_finds_a_cycle(last):
+    sources = {"p": "", "p.a": "from p import b, c", "p.b": "from p.c import x", "p.c": "import os"}
+    assert import_cycle(sources) is None
+    assert {"p.a", "p.c"} <= set(import_cycle(sources | {"p.c": last}))
 
 
 def test_nothing_imports_a_test():

@@ -9,12 +9,11 @@ from holdfast_cluster.builds import DEVELOPMENT
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.test_runner.main import is_complete, modules_of, parse
 from holdfast_cluster.test_runner.parts import Part
-from holdfast_cluster.test_runner.reports import Counts, count
+from holdfast_cluster.test_runner.reports import Counts, append_history, count
 from holdfast_cluster.test_runner.runs import PythonRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
 from holdfast_cluster.test_runner.tiers import (
     SLOW_SWIFT_TEST,
-    append_history,
     clean_commit,
     save_release_pass,
     take_release_pass,

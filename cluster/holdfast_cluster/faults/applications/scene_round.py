@@ -18,13 +18,12 @@ from holdfast_cluster.faults.applications.contract import KAFKA, new_token
 from holdfast_cluster.faults.applications.evidence import Evidence
 from holdfast_cluster.faults.applications.options import Options
 from holdfast_cluster.faults.applications.programs import MAX_IDS, Program
+from holdfast_cluster.faults.applications.scene import Scene
 from holdfast_cluster.faults.applications.scene_stage import SceneStage
-from holdfast_cluster.faults.applications.scenes import Scene
 from holdfast_cluster.faults.applications.verdicts import History, first_times, judge
-from holdfast_cluster.faults.catalogue import Fault
 from holdfast_cluster.faults.crashes import new_leader
 from holdfast_cluster.faults.outcomes import Outcome
-from holdfast_cluster.faults.rounds import Round, finish
+from holdfast_cluster.faults.rounds import Fault, Round, finish
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import REPOSITORY
 
@@ -49,7 +48,7 @@ POLL_SECONDS, SEARCH_SECONDS, PROGRESS_SECONDS = 0.1, 1, 15
 class SceneRound(Round):
     """A round whose clients are the application's. The suite's own fault classes run on it unchanged."""
 
-    def __init__(self, scene: Scene, options: Options, port_offset: int, cleanup: ExitStack) -> None:
+    def __init__(self, scene: "Scene[SceneRound]", options: Options, port_offset: int, cleanup: ExitStack) -> None:
         self.scene_stage = SceneStage(scene, port_offset, options.spool, cleanup)
         # A scene and its stage have only the members that the scenes' fault classes use.
         super().__init__(cast("Stage", self.scene_stage), cast(Fault, scene), seed=1)

@@ -10,7 +10,7 @@ from pathlib import Path
 from holdfast_cluster import wire
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.applications.contract import PROTOCOLS, QUEUE, TOPIC
-from holdfast_cluster.faults.applications.scenes import PRODUCER, Scene
+from holdfast_cluster.faults.applications.scene import PRODUCER, Scene
 from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.placed import PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork

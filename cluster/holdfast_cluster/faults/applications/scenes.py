@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from holdfast_cluster.faults import crashes, cuts, members
+from holdfast_cluster.faults.applications.scene import PRODUCER, Scene
 from holdfast_cluster.faults.applications.verdicts import JOINED, SHUT_DOWN, WORKING
 
 if TYPE_CHECKING:
     from holdfast_cluster.faults.applications.scene_round import SceneRound
 
-# The producer's place in the network, and its links in each direction
-PRODUCER = "producer"
+# The producer's links in each direction
 REQUESTS = [(PRODUCER, f"n{number}") for number in (1, 2, 3)]
 REPLIES = [(node, producer) for producer, node in REQUESTS]
 # Seconds that the producer's requests or acks stall before a kill or a full cut
@@ -26,18 +24,6 @@ BACKLOG_SECONDS, REACTION_SECONDS = 2, 1
 STEPS = 7
 # A consumer can slip through its whole backlog, and then gets another.
 STEP_ATTEMPTS = 4
-
-
-@dataclass(frozen=True)
-class Scene:
-    name: str
-    description: str
-    inject: Callable[[SceneRound], None]
-    # The links that pass through the proxy: PRODUCER, "peers" or none
-    proxied: str = ""
-    # The program that the scene stops. The scene is skipped if that one is built in.
-    kills: str = ""
-    partitions: int = 1
 
 
 def stall_requests(round_: SceneRound) -> None:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, TopicPartition
 
@@ -28,12 +28,9 @@ from holdfast_cluster.faults.kafka_workloads.kafka_history import (
 )
 from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.sites import SITES, ClientSite, ask_all, wait_served
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.history import QUIET
 from holdfast_cluster.waiting import wait_until
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
-
 
 PROGRAM = Path(__file__).with_name("kafka_client.py")
 TOPICS = (LEDGER, KEYED)
@@ -51,20 +48,20 @@ SERVE_SETTINGS = (
 
 
 class KafkaTraffic:
-    def __init__(self, stage: Stage, partitions: int) -> None:
-        self.stage, self.partitions, self.sites = stage, partitions, []
+    def __init__(self, testbed: Testbed, partitions: int) -> None:
+        self.testbed, self.partitions, self.sites = testbed, partitions, []
         self.events, self.refusals = [], []
         # The records that the suite has read, as (offset, key, value), by topic and partition
         self.archive = {(topic, number): [] for topic in TOPICS for number in range(partitions)}
 
     def open(self) -> None:
-        stage = self.stage
+        testbed = self.testbed
         self.sites += [
-            ClientSite(name, stage.network.prefix(name), stage.directory / f"kafka-{name}.log", PROGRAM)
+            ClientSite(name, testbed.network.prefix(name), testbed.directory / f"kafka-{name}.log", PROGRAM)
             for name in SITES
         ]
         for site in self.sites:
-            site.ask("begin", site=site.name, bootstrap=stage.cluster.bootstrap, partitions=self.partitions)
+            site.ask("begin", site=site.name, bootstrap=testbed.cluster.bootstrap, partitions=self.partitions)
 
     def resume(self) -> None:
         ask_all(self.sites, "resume")
@@ -107,7 +104,7 @@ class KafkaTraffic:
         """Yields ((topic, partition), message) of all committed records from the offsets `starts` on."""
         consumer = Consumer(
             {
-                "bootstrap.servers": self.stage.cluster.bootstrap,
+                "bootstrap.servers": self.testbed.cluster.bootstrap,
                 "group.id": SUITE,
                 **QUIET,
                 "enable.auto.commit": False,

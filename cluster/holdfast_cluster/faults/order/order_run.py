@@ -1,25 +1,19 @@
-"""One class of cluster/dev/measure order, on a cluster in namespaces of its own. The argument is the task, as JSON."""
+"""The cluster and the clients on which cluster/dev/measure order injects one fault."""
 
 from __future__ import annotations
 
-import json
 import os
-import shutil
 import signal
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.faults import spaces
 from holdfast_cluster.faults.links import KernelNetwork
 from holdfast_cluster.faults.narrowing import required
-from holdfast_cluster.faults.order.order_classes import CLASSES
 from holdfast_cluster.faults.order.order_history import (
     CONSUMED,
     FAILED,
@@ -31,7 +25,7 @@ from holdfast_cluster.faults.order.order_history import (
     violations,
 )
 from holdfast_cluster.faults.placed import Network, PlacedNode, placed
-from holdfast_cluster.faults.rocketmq_link import BROKEN, Link
+from holdfast_cluster.faults.rocketmq_link import Link
 from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.ports import Ports
@@ -114,8 +108,8 @@ class OrderRun:
 
     CLIENT_PLACES = ("c1", "c2")
 
-    def __init__(self, task: dict[str, Any]) -> None:
-        self.task, self.kind, self.seconds = task, CLASSES[task["class"]], task["seconds"]
+    def __init__(self, task: dict[str, Any], starts_at_leader: bool) -> None:
+        self.task, self.seconds = task, task["seconds"]
         self.folder, self.network, self.is_shared = Path(task["folder"]), KernelNetwork(3, 2), task["is_shared"]
         shared = f"{self.network.host('c2')}:{Ports().rocketmq}"
         advertised = ("--rocketmq-advertise", shared) if self.is_shared else ()
@@ -131,7 +125,7 @@ class OrderRun:
         self.name_servers = shared if self.is_shared else ";".join(node.rocketmq for node in self.cluster.nodes)
         self.cluster.format_and_start()
         self.leader = self.cluster.wait_ready(60)
-        self.used = next(node for node in self.cluster.nodes if (node is self.leader) == self.kind.starts_at_leader)
+        self.used = next(node for node in self.cluster.nodes if (node is self.leader) == starts_at_leader)
         self.others = [node for node in self.cluster.nodes if node is not self.used]
         self.used_place, self.other_places = f"n{self.used.number}", [f"n{node.number}" for node in self.others]
 
@@ -202,10 +196,10 @@ class OrderRun:
                 for key, step in [message.body.decode().split()]
             ]
 
-    def play(self) -> dict[str, Any]:
+    def play(self, inject: Callable[[OrderRun], None], allows_errors: bool) -> dict[str, Any]:
         clients = self.start_clients()
         begin = time.monotonic()
-        self.kind.inject(self)
+        inject(self)
         self.heal()
         since = time.monotonic() + AFTERMATH
         await_all(clients, lambda client: client.is_served(since))
@@ -220,7 +214,7 @@ class OrderRun:
             events = sent[client] + [event for event in client.events if event.kind == CONSUMED]
             found = violations(events, self.read(client.name))
             errors = sum(event.kind == FAILED and event.time > begin for event in events)
-            found += [] if self.kind.allows_errors or not errors else [f"{errors} sends fail"]
+            found += [] if allows_errors or not errors else [f"{errors} sends fail"]
             found += [] if client.is_served(since) else [f"some key is not served {PATIENCE} s after healing"]
             results[client.name] = {
                 "violations": found,
@@ -232,22 +226,3 @@ class OrderRun:
             "clients": results,
             "problems": [words for node in self.cluster.nodes for words in placed(node).take_unexplained_exits()],
         }
-
-
-def main(task: dict[str, Any]) -> int:
-    folder = Path(task["folder"])
-    try:
-        result = OrderRun(task).play()
-    except (ClusterError, *BROKEN) as error:
-        result = {"clients": {}, "problems": [str(error)]}
-    (folder / "result.json").write_text(json.dumps(result))
-    with suppress(ClusterError):
-        cluster = required(Cluster.find(folder / "cluster"))
-        cluster.kill_all()
-        for node in cluster.nodes:
-            shutil.rmtree(node.data)
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(spaces.run_inside(lambda: main(json.loads(sys.argv[1]))))

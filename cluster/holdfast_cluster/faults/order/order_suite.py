@@ -60,7 +60,7 @@ def play(task: dict[str, Any]) -> dict[str, Any]:
     folder.mkdir()
     with (
         open(folder / "log", "w") as log,
-        session([sys.executable, HERE / "order_run.py", json.dumps(task)], stdout=log, stderr=log) as process,
+        session([sys.executable, HERE / "order_task.py", json.dumps(task)], stdout=log, stderr=log) as process,
     ):
         process.wait()
     result: dict[str, Any] = {

@@ -6,22 +6,19 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from holdfast_cluster import remoting
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.rocketmq_client import name_of
 from holdfast_cluster.faults.rocketmq_link import Link
-from holdfast_cluster.faults.rocketmq_traffic import TOPIC
+from holdfast_cluster.faults.rocketmq_traffic import TOPIC, RocketMQTraffic
 from holdfast_cluster.faults.shares.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, Event, ShareChecker
 from holdfast_cluster.faults.sites import ClientSite, ask_all
+from holdfast_cluster.faults.testbed import Testbed
 from holdfast_cluster.share_wire import ShareMember
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import WireError, until
-
-if TYPE_CHECKING:
-    from holdfast_cluster.faults.stage import Stage
-
 
 PROGRAM = Path(__file__).with_name("share_client.py")
 # Groups that have a consumer at each site
@@ -31,8 +28,8 @@ DEAD_LETTER_TOPICS = {f".DLQ.{group}" for group in LIMITS}
 
 
 class ShareTraffic:
-    def __init__(self, stage: Stage, partitions: int) -> None:
-        self.stage, self.sites, self.refusals = stage, [], []
+    def __init__(self, testbed: Testbed, rocketmq: RocketMQTraffic, partitions: int) -> None:
+        self.testbed, self.rocketmq, self.sites, self.refusals = testbed, rocketmq, [], []
         # This checker only tells when the groups have caught up. The verdict comes from the saved history.
         self.checker = ShareChecker(LIMITS)
         # Events and stored messages of this round, and whether the groups have had the time to settle them
@@ -41,31 +38,32 @@ class ShareTraffic:
         self.partitions, self.offsets = partitions, Counter()
 
     def open(self) -> None:
-        stage = self.stage
+        testbed = self.testbed
         try:
             until(30, "configuring the share group", self._configure)
         except WireError as error:
             raise ClusterError(str(error)) from error
         self.sites += [
-            ClientSite(name, stage.network.prefix(name), stage.directory / f"shares-{name}.log", PROGRAM)
+            ClientSite(name, testbed.network.prefix(name), testbed.directory / f"shares-{name}.log", PROGRAM)
             for name in SITES
         ]
         for site in self.sites:
             endpoints = ";".join(
-                stage.network.site_address(site.name, node.number, node.rocketmq_port) for node in stage.cluster.nodes
+                testbed.network.site_address(site.name, node.number, node.rocketmq_port)
+                for node in testbed.cluster.nodes
             )
             site.ask(
                 "begin",
                 site=site.name,
                 groups=SITES[site.name],
                 topic=TOPIC,
-                bootstrap=stage.cluster.bootstrap,
+                bootstrap=testbed.cluster.bootstrap,
                 endpoints=endpoints,
-                directory=str(stage.directory),
+                directory=str(testbed.directory),
             )
 
     def _configure(self) -> bool:
-        leader = self.stage.leader()
+        leader = self.testbed.leader()
         with ShareMember(leader.kafka_port, KAFKA, TOPIC, host=leader.host) as member:
             member.configure(
                 auto_offset_reset="earliest",
@@ -105,7 +103,7 @@ class ShareTraffic:
         """If it `drains`, it waits until all messages are settled. The checker counts the others as lost."""
 
         def is_complete() -> bool:
-            return self.stage.rocketmq.at_leader(self._collect) and not (drains and self.checker.unsettled())
+            return self.rocketmq.at_leader(self._collect) and not (drains and self.checker.unsettled())
 
         self.is_drained = drains
         with suppress(ClusterError):
