@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from holdfast_cluster.faults import crashes, cuts, members
 from holdfast_cluster.faults.applications.scene import PRODUCER, Scene
@@ -162,7 +162,7 @@ def rebalance(round_: SceneRound) -> None:
         round_.remove_consumer(round_.evidence.members())
 
 
-SCENES = {
+SCENES: dict[str, Scene[Any]] = {
     scene.name: scene
     for scene in (
         Scene("producer-killed", "the producer is killed during its work", kill_producer, PRODUCER, "producer"),
