@@ -6,6 +6,7 @@ Uses only the standard library, so that it runs without .venv/.
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import subprocess
 import sys
@@ -26,6 +27,7 @@ from holdfast_cluster.local.launch import (
 )
 from holdfast_cluster.local.options import FOR_ALL_SHARDS, parse
 from holdfast_cluster.local.pausing import active_nodes, pause_node, resume_nodes
+from holdfast_cluster.local.status import status_text
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root, name_flag, require_binary
 from holdfast_cluster.ports import SHARD_PERIOD, SHARD_PORTS, Ports, port_is_free
@@ -282,22 +284,24 @@ def down(arguments: argparse.Namespace, directory: Path) -> int:
 def status(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     sys.stdout.flush()
+    output = errors = ""
     try:
-        binary = current_program(directory)
+        command = [current_program(directory), "status", "--admin", cluster.admin, "--json"]
     except ClusterError as error:
         print(f"cluster/status: {error}", file=sys.stderr)
     else:
-        subprocess.run([binary, "status", "--admin", cluster.admin] + (["--json"] if arguments.json else []))
-    if not arguments.json:
-        print(f"{'node':<6}{'process':<12}{'ready':<8}{'Kafka':<18}{'resident':<10}")
-        for node in cluster.nodes:
-            pid = node.pid
-            ready = "paused" if node.is_paused else "yes" if pid and node.ready() else "no"
-            resident = node.resident_kilobytes()
-            print(
-                f"{node.number:<6}{pid or 'not running':<12}{ready:<8}"
-                f"{node.bootstrap:<18}{f'{resident // 1024} MB' if resident else '-':<10}"
-            )
+        # The ports of a stopped cluster may belong to another one.
+        if arguments.json or cluster.running():
+            done = subprocess.run(command, capture_output=True, text=True)
+            output, errors = done.stdout, done.stderr
+    if arguments.json:
+        print(output, end="", flush=True)
+    else:
+        document = json.loads(output or "{}")
+        print(status_text(cluster.nodes, document, up_command(directory)), flush=True)
+        # With a verdict, the errors only name the nodes that the table shows as down.
+        errors = "" if "health" in document else errors
+    print(errors, end="", file=sys.stderr)
     return 0 if all(node.pid and node.ready() for node in cluster.nodes) and not has_cuts(cluster) else 1
 
 

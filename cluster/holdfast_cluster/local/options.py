@@ -119,7 +119,8 @@ DESCRIPTIONS = {
     "up": "Builds holdfast, starts a local cluster and waits until it has a leader. Can be repeated at any time: "
     "running nodes are left alone, data is kept, paused nodes are resumed, and cut links are healed.",
     "down": "Stops all nodes cleanly. Their data is kept, and cluster/up starts them again.",
-    "status": "Shows the nodes of the cluster. Exit code 0 if all of them are ready and no link is cut, else 1.",
+    "status": "Shows the health and the nodes of the cluster. Exit code 0 if all nodes are ready and no link is cut, "
+    "else 1. For topics, groups and queues, run: cluster/holdfast status",
     "kill": "Kills one node, or all, with kill -9, as a crash would.",
     "start": "Starts one node that was killed or stopped, and waits until it is ready.",
     "pause": "Freezes one node with SIGSTOP, like a hung machine. Its connections stay open, so its clients must wait "

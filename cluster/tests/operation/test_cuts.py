@@ -82,6 +82,9 @@ def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words
         for link in links
     }
     status = local.shell("cluster/status", code=1)
+    verdict, table, _ = status.split("\n\n")
+    assert re.fullmatch(r"(yellow|red): .*", verdict)
+    assert [line.split()[0] for line in table.splitlines()] == ["NODE", "1", "2", "3"]
     assert set(re.findall(r"ALARM: The link (.*) is broken", status)) == expected
     assert re.findall(r"ALARM: Node (.) is cut off", status) == [str(numbers[name]) for name in minority]
     assert "healed" in local.shell("cluster/heal")
@@ -160,7 +163,7 @@ def test_idle_followers_reach_each_other_but_not_a_stopped_node(local):
 def test_a_paused_leader_is_replaced_and_the_other_commands_know_of_it(local):
     old = local.cluster.wait_ready(SECONDS).number
     assert re.search(rf"node (?!{old})\d is the leader", local.shell("cluster/pause leader"))
-    assert re.search(rf"^{old} +\d+ +paused", local.shell("cluster/status", code=1), re.MULTILINE)
+    assert re.search(rf"^{old} +paused +no ", local.shell("cluster/status", code=1), re.MULTILINE)
     assert "cluster/resume" in local.shell(f"cluster/reseed {old}", code=1)
     assert "no node is paused" in local.shell("cluster/resume; cluster/resume")
     for command in (f"cluster/start {old}", "cluster/up", "cluster/down; cluster/up"):

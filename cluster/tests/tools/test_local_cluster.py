@@ -6,9 +6,11 @@ import shutil
 import socket
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from holdfast_cluster.local.status import status_text
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.ports import KINDS, free_ports
 from holdfast_cluster.testing.clusters import find_cluster
@@ -109,6 +111,29 @@ def test_the_command_line_reaches_only_the_local_cluster(shell, scratch):
     shell("cluster/down")
     with socket.create_server(("127.0.0.1", nodes(scratch)[0].kafka_port)):
         assert "another program is using its ports" in shell("cluster/holdfast topic list", code=1)
+
+
+def test_the_status_starts_with_its_verdict_and_has_one_row_for_each_node():
+    def node(number, pid=7, is_paused=False):
+        memory = 2_048_000 if pid else None
+        return Mock(number=number, pid=pid, is_paused=is_paused, bootstrap="a:1", resident_kilobytes=lambda: memory)
+
+    common = {"ready": False, "term": 2, "commit": 1639, "learners": [2], "links": [{"node": 3, "reachable": False}]}
+    reports = [{"id": 1, "role": "preCandidate", **common}, {"id": 2, "role": "follower", **common}, {"id": None}]
+    status = {"nodes": reports, "health": "red", "summary": "No leader.", "alarms": []}
+    nodes = [node(1), node(2), node(3, pid=None), node(4, is_paused=True), node(5)]
+    assert status_text(nodes, status, "cluster/up").splitlines() == [
+        "red: No leader.",
+        "",
+        "NODE  ROLE         READY  TERM  COMMIT  PEERS           KAFKA  PID  MEMORY",
+        "1     candidate    no     2     1,639   cannot reach 3  a:1    7    2,000 MiB",
+        "2     learner      no     2     1,639   cannot reach 3  a:1    7    2,000 MiB",
+        "3     stopped      no     -     -       -               a:1    -    -",
+        "4     paused       no     -     -       -               a:1    7    2,000 MiB",
+        "5     unreachable  no     -     -       -               a:1    7    2,000 MiB",
+    ]
+    assert status_text(nodes, {}, "cluster/up").startswith("unknown: ")
+    assert status_text([nodes[2]], {}, "cluster/up").startswith("red: No node is running. Start them with: cluster/up")
 
 
 def test_no_page_makes_a_topic_with_the_name_of_a_queue_in_the_rabbitmq_guide():
