@@ -32,9 +32,11 @@ DEMO, FAULTS = "cluster/demo", "cluster/faults --only partition"
 
 
 def has_excerpt(output, excerpt):
-    """Whether `output` contains `excerpt`, apart from its numbers and white space."""
-    output, excerpt = ("".join(re.sub(r"\d+(,\d{3})*", "0", text).split()) for text in (output, excerpt))
-    return excerpt in output
+    """Whether `output` contains `excerpt`, apart from its numbers and white space. A line "..." stands for any text."""
+    output, *parts = (
+        "".join(re.sub(r"\d+(,\d{3})*", "0", text).split()) for text in (output, *re.split(r"(?m)^\.{3}$", excerpt))
+    )
+    return bool(re.search(".*".join(map(re.escape, parts)), output))
 
 
 def run_program(name, cluster):
@@ -54,6 +56,8 @@ def test_no_page_or_example_is_left_out():
 def test_an_excerpt_may_differ_only_in_numbers_and_white_space():
     assert has_excerpt("Passed. 1,200 writes,\n  none lost.", "7 writes, none lost")
     assert not has_excerpt("Passed. 7 writes, 2 lost.", "7 writes, none lost")
+    assert has_excerpt("one\ntwo\nthree", "one\n...\nthree\n...\n")
+    assert not has_excerpt("one\ntwo\nthree", "three\n...\none")
 
 
 def test_the_quickstart_installs_the_clients_that_the_tests_use():
@@ -72,9 +76,13 @@ def test_the_examples_run_in_their_order_on_one_cluster():
                 assert run_program(command.split()[1], checkout.cluster) == shown, command
             elif "cluster/holdfast" in command:
                 assert checkout.shell(f"set -o pipefail; {command}") == shown, command
+            elif command == "cluster/status":
+                # The exit code reports the cut. The rows of the nodes depend on the election.
+                output = checkout.shell(command, code=1)
+                assert output.startswith("yellow: "), output
+                assert has_excerpt(output, re.sub(r"(?m)^\d.*", "...", shown)), output
             elif command not in (DEMO, FAULTS):
-                # cluster/status reports the cut with its exit code.
-                output = checkout.shell(command, code=1 if command == "cluster/status" else 0)
+                output = checkout.shell(command)
                 assert has_excerpt(output, shown), f"{command}\n{output}"
 
 
@@ -102,7 +110,7 @@ def test_readmes_command_for_the_fault_suite_passes_its_first_round():
 @pytest.mark.xdist_group("faults")
 def test_readmes_command_for_the_fault_suite_passes_all_rounds():
     shown = dict(EXAMPLES)[FAULTS]
-    assert shown.startswith("Passed.")
+    assert shown.startswith("...\nPassed.")
     run_fault_suite(until=lambda output: has_excerpt(output, shown))
 
 
