@@ -173,7 +173,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/demo",
         allow_abbrev=False,
-        description="Starts a three-node cluster of its own. First the leader is cut off while one producer has "
+        description="Starts a temporary three-node cluster. First the leader is cut off while one producer has "
         "leader-only acks and another quorum acks. Then the leader is killed repeatedly while a "
         "Kafka, an AMQP and a RocketMQ client write. Everything is read back and counted. Exit code 0 if "
         "nothing with a quorum ack is lost, duplicated or out of order.",

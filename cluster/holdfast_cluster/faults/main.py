@@ -37,8 +37,8 @@ USAGE = """
   cluster/faults --only partition                does the broker lose messages? (4 minutes)
   cluster/pause, cluster/cut, cluster/kill       break the cluster of cluster/up by hand"""
 DESCRIPTION = f"""\
-Breaks a cluster of its own while clients send and receive. The history and an HTML report are saved in
-.cluster/fault-runs. The exit code is 0 only if the run has passed.
+Starts a temporary cluster and injects faults while clients send and receive. The history and an HTML report are
+saved in .cluster/fault-runs. The exit code is 0 only if the run has passed.
 
 Your programs can be in any language:
 {contract.SUMMARY}

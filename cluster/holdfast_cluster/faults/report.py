@@ -39,11 +39,11 @@ def progress_line(number: int, total: int, outcome: Outcome) -> str:
     """One line with the result of a round, and below it what was done."""
     words = f"{f'{number}/{total}':>7} {outcome.fault:<20} seed {outcome.seed:<5}"
     if outcome.fault == READ_AGAIN:
-        words = f"{'':>7} {READ_AGAIN:<77}"
+        words = f"{'':>7} {READ_AGAIN:<91}"
     else:
         words += (
             f" {acknowledged([outcome]):>9,} acks  longest gap {seconds(outcome.unavailable):>7}  "
-            f"control lost {outcome.count(CONTROL, 'lost'):>4}"
+            f"leader-only control: {outcome.count(CONTROL, 'lost'):>5,} lost"
         )
     return f"{words}  {'ok' if outcome.good else 'FAILED'}\n{wrapped('; '.join(outcome.told), 10, 3)}".rstrip()
 
@@ -112,7 +112,7 @@ def class_rows(outcomes: Sequence[Outcome]) -> list[Row]:
 
     names = sorted({outcome.fault for outcome in outcomes if outcome.fault != READ_AGAIN or not outcome.good})
     return [
-        ("class", "rounds", "failed", "acknowledged", "lost", "other errors", "control lost", "longest gap"),
+        ("class", "rounds", "failed", "acknowledged", "lost", "other errors", "leader-only lost", "longest gap"),
         *(row(name, [one for one in outcomes if one.fault == name]) for name in names),
         row("all", outcomes),
     ]
@@ -192,7 +192,7 @@ def objections(outcomes: Sequence[Outcome], run: dict[str, Any]) -> list[str]:
     found = [f"{failed} of {len(played(outcomes))} rounds failed."] if failed else []
     found += [f"{name} never took effect, so it proves nothing. Try more rounds." for name in sorted(silent)]
     if control_proves_nothing(outcomes):
-        found.append("The control lost nothing when its leader was cut off, so the checker may be blind.")
+        found.append("The leader-only control lost nothing when its leader was cut off, so the checker may be blind.")
     # Unless a round has failed, the last step of each cluster reads all its records again.
     if len(played(outcomes)) < run["rounds"] or outcomes and outcomes[-1].good and outcomes[-1].fault != READ_AGAIN:
         found.append(f"The run was interrupted after {len(played(outcomes))} of {run['rounds']} rounds.")

@@ -104,7 +104,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="cluster/transfer --measure",
         allow_abbrev=False,
-        description="Hands over leadership in a cluster of its own while a producer writes. Prints how long it waits.",
+        description="Hands over leadership in a temporary cluster while a producer writes. Prints how long it waits.",
     )
     parser.add_argument("rounds", type=positive, metavar="ROUNDS", help="how many transfers")
     parser.add_argument("--port-offset", type=whole, default=500, help="first port offset to try (default 500)")

@@ -91,7 +91,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/screenshots",
         allow_abbrev=False,
-        description="Runs the clients of a small web shop on a three-node cluster of its own, and takes pictures of "
+        description="Runs the clients of a small web shop on a temporary three-node cluster, and takes pictures of "
         "each view of the web UI: light and dark, wide and narrow. At the end it kills the nodes one by one.",
     )
     parser.add_argument(
