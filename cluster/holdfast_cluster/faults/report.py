@@ -39,11 +39,11 @@ def progress_line(number: int, total: int, outcome: Outcome) -> str:
     """One line with the result of a round, and below it what was done."""
     words = f"{f'{number}/{total}':>7} {outcome.fault:<20} seed {outcome.seed:<5}"
     if outcome.fault == READ_AGAIN:
-        words = f"{'':>7} {READ_AGAIN:<91}"
+        words = f"{'':>7} {READ_AGAIN:<87}"
     else:
         words += (
-            f" {acknowledged([outcome]):>9,} acks  longest gap {seconds(outcome.unavailable):>7}  "
-            f"leader-only control: {outcome.count(CONTROL, 'lost'):>5,} lost"
+            f" {acknowledged([outcome]):>7,} acks  gap {seconds(outcome.unavailable):>6}  "
+            f"leader-only control: {outcome.count(CONTROL, 'lost'):>3,} lost"
         )
     return f"{words}  {'ok' if outcome.good else 'FAILED'}\n{wrapped('; '.join(outcome.told), 10, 3)}".rstrip()
 
@@ -112,7 +112,7 @@ def class_rows(outcomes: Sequence[Outcome]) -> list[Row]:
 
     names = sorted({outcome.fault for outcome in outcomes if outcome.fault != READ_AGAIN or not outcome.good})
     return [
-        ("class", "rounds", "failed", "acknowledged", "lost", "other errors", "leader-only lost", "longest gap"),
+        ("class", "rounds", "failed", "acknowledged", "lost", "other errors", "acks=1 lost", "longest gap"),
         *(row(name, [one for one in outcomes if one.fault == name]) for name in names),
         row("all", outcomes),
     ]
