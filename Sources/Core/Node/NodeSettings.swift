@@ -48,7 +48,7 @@ package struct NodeSettings: Sendable {
     package var maximumQueuesPerMessage = 10_000
     /// Maximum cost of routing one message, in steps of about 0.1 microseconds.
     package var maximumRoutingSteps = 250_000
-    /// Limits of the tables that clients can fill. The node's `Ledger` begins with them.
+    /// Limits of the tables that clients can fill. The node's `QuotaTable` begins with them.
     package var limits = ResourceLimits()
     /// Memory for the deduplication windows of all topics and queues. The leader's value holds on all nodes.
     package var dedupBytes: Int {

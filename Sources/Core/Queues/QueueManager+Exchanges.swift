@@ -68,7 +68,7 @@ extension QueueManager {
         throws(QueueError)
     {
         let owner = Principal(declaredBy: user)
-        guard context.ledger.refusal(bytes, of: .routing, for: owner, besides: planned) != nil else { return }
+        guard context.quotas.refusal(bytes, of: .routing, for: owner, besides: planned) != nil else { return }
         throw .outOfMemory(.routing, user: user)
     }
 

@@ -85,7 +85,7 @@ extension Raft {
     /// 3. Node 2 now counts four voters, so it needs the vote of node 4. Node 4 refuses, because its own log is newer.
     /// 4. Node 3 needs the vote of node 2. Node 2 refuses, because its own log is longer. Only node 4 can win.
     private var isEligible: Bool {
-        membership.voters.contains(id) || memberships.membership(at: machine.committed).voters.contains(id)
+        membership.voters.contains(id) || memberships.membership(at: applyCursors.committed).voters.contains(id)
             || (mayCampaignAsLearner && membership.learners.contains(id)) || mayHaveLastCopy
     }
 

@@ -24,10 +24,10 @@ extension Raft {
 
     /// Commits all entries that a majority has, if the last of them is of this leader's term (paper §5.4.2, Figure 8).
     mutating func advanceCommit() {
-        guard role == .leader, machine.committed < log.last else { return }
+        guard role == .leader, applyCursors.committed < log.last else { return }
         let index = quorumWritten
-        guard index > machine.committed, isOfCurrentTerm(index) else { return }
-        let isFirst = machine.committed < noop
+        guard index > applyCursors.committed, isOfCurrentTerm(index) else { return }
+        let isFirst = applyCursors.committed < noop
         commit(through: index)
         if isFirst { startPendingReads() }
         // Followers learn the commit index from their next append, or from a heartbeat (`RaftSettings.commitUpdate`).
@@ -40,9 +40,9 @@ extension Raft {
     }
 
     mutating func commit(through index: LogIndex) {
-        guard index > machine.committed else { return }
+        guard index > applyCursors.committed else { return }
         guard index <= log.last else { fatalError("commit \(index) above the log: \(description)") }
-        machine.commit(through: index)
+        applyCursors.commit(through: index)
         outbox.put(.commit(index))
         raiseKnownCommit()
         finishRejoining()

@@ -13,7 +13,7 @@ extension Raft {
     var hasInnerDamage: Bool {
         guard let first = damagedFrom else { return false }
         let count = damagedRanges.reduce(0) { $0 + min($1.upperBound, log.last) + 1 - min($1.lowerBound, log.last + 1) }
-        return first + count <= log.last || first <= machine.committed
+        return first + count <= log.last || first <= applyCursors.committed
     }
 
     func mayReplace(from index: LogIndex) -> Bool {

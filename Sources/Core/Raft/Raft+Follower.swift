@@ -6,7 +6,7 @@ extension Raft {
         guard receiving == nil else { return }
         let compared = lastCertainIndex(atOrBelow: min(protectedIndex, request.last))
         if let theirs = request.lastPosition(atOrBelow: compared), reportsConflict(with: theirs, of: sender) { return }
-        let committed = machine.committed
+        let committed = applyCursors.committed
         let isPreviousKnown = log.contains(request.previous) && !isGuess(request.previous.index)
         // Both logs are equal up to the commit index, even if the terms seem to differ: if the disk has lost an entry's
         // term, this log has only a guess, which can be wrong.
@@ -59,11 +59,11 @@ extension Raft {
 
     var protectedIndex: LogIndex {
         let known = log.lastPosition(atOrBelow: knownCommit.index, termAtMost: knownCommit.term)?.index ?? 0
-        return damagedRanges.lastExcluded(atOrBelow: max(machine.committed, known))
+        return damagedRanges.lastExcluded(atOrBelow: max(applyCursors.committed, known))
     }
 
     private mutating func accept(_ request: AppendRequest, from first: LogIndex) {
-        guard first > machine.committed else {
+        guard first > applyCursors.committed else {
             fatalError("truncation below commit refused: \(request) on \(description)")
         }
         ledLastTerm = false

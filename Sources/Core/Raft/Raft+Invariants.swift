@@ -14,7 +14,9 @@ extension Raft {
         if log.lastPosition.term > term { return "log ahead of the term" }
         if log.base.index > snapshot.index { return "entries forgotten that no snapshot covers" }
         if verified > log.last { return "verified above the log" }
-        if let receiving, receiving.offer.position.index <= machine.committed { return "receiving an old snapshot" }
+        if let receiving, receiving.offer.position.index <= applyCursors.committed {
+            return "receiving an old snapshot"
+        }
         return nil
     }
 

@@ -28,7 +28,7 @@ extension Raft {
     }
 
     private var isChangePending: Bool {
-        return memberships.currentIndex > machine.committed
+        return memberships.currentIndex > applyCursors.committed
     }
 
     private func validateMembers(of change: MembershipChange) -> ChangeRefusalReason? {
@@ -57,7 +57,7 @@ extension Raft {
     /// Ends the leadership once this leader's own removal is committed (thesis §4.2.2). Its successor is told to
     /// campaign at once.
     mutating func leaveIfRemoved() {
-        guard !membership.voters.contains(id), machine.committed >= memberships.currentIndex else { return }
+        guard !membership.voters.contains(id), applyCursors.committed >= memberships.currentIndex else { return }
         if let successor = successor() { send(.timeoutNow(TimeoutNow(term: term)), to: successor) }
         becomeFollower(term: term, leader: nil)
     }

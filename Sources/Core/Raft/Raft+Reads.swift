@@ -33,7 +33,7 @@ extension Raft {
     package mutating func requestRead(id read: UInt64) -> ReadResult {
         defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }
-        if machine.committed < noop {
+        if applyCursors.committed < noop {
             reads.pending.append(read)
         } else {
             beginRead(read)
@@ -48,7 +48,7 @@ extension Raft {
             reads.isRoundUnsent = true
             broadcastHeartbeat()
         }
-        reads.barriers.append(ReadQueue.Barrier(id: read, index: machine.committed, round: reads.round))
+        reads.barriers.append(ReadQueue.Barrier(id: read, index: applyCursors.committed, round: reads.round))
     }
 
     /// Starts the reads that waited for this term's no-op entry. Only now is the leader's commit index up to date.

@@ -22,7 +22,7 @@ extension Raft {
     /// these voters.
     var formerVoters: [MemberID] {
         let index = membershipIndex
-        guard index > machine.committed else { return [] }
+        guard index > applyCursors.committed else { return [] }
         let isCommitted = [knownCommit, newestCommit].contains {
             $0.index >= index && (log.contains($0) || log.term(at: index) == $0.term)
         }
@@ -63,7 +63,7 @@ extension Raft {
     }
 
     mutating func raiseKnownCommit() {
-        let index = min(machine.committed, intactIndex)
+        let index = min(applyCursors.committed, intactIndex)
         if let term = log.term(at: index) { knownCommit = max(knownCommit, Position(index: index, term: term)) }
     }
 
@@ -88,11 +88,11 @@ extension Raft {
         guard progress.state == .replicate, let known = progress.lossCount, known > 0, isCommitCurrent else {
             return nil
         }
-        return RejoinGoal(lossCount: known, commit: machine.committed)
+        return RejoinGoal(lossCount: known, commit: applyCursors.committed)
     }
 
     private var isCommitCurrent: Bool {
-        return machine.committed >= noop
+        return applyCursors.committed >= noop
     }
 
     /// Sets the catch-up target (`RejoinGoal`) from a heartbeat. Ignores a target that the leader has set for an
@@ -104,7 +104,7 @@ extension Raft {
     }
 
     mutating func finishRejoining() {
-        guard let rejoinGoal, min(machine.committed, intactIndex) >= rejoinGoal else { return }
+        guard let rejoinGoal, min(applyCursors.committed, intactIndex) >= rejoinGoal else { return }
         endRejoining()
     }
 

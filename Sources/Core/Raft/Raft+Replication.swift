@@ -52,7 +52,7 @@ extension Raft {
     }
 
     func commitIndexToSend(to number: Int) -> LogIndex {
-        return min(peers[number].progress.written, machine.committed)
+        return min(peers[number].progress.written, applyCursors.committed)
     }
 
     mutating func sendHeartbeat(to number: Int) {
@@ -68,7 +68,7 @@ extension Raft {
     package mutating func announceCommit() {
         defer { finishInput() }
         guard role == .leader else { return }
-        urgentCommit = machine.committed
+        urgentCommit = applyCursors.committed
         replicateToAll()
     }
 
@@ -151,9 +151,9 @@ extension Raft {
         guard let before = log.term(at: first - 1) else { return startSnapshot(number) }
         let request = AppendRequest(
             term: term, previous: Position(index: first - 1, term: before), last: last,
-            runs: log.runs(from: first, through: last), commit: machine.committed,
+            runs: log.runs(from: first, through: last), commit: applyCursors.committed,
             memberships: memberships.entries.filter { $0.index >= first && $0.index <= last })
-        peers[number].progress.recordSent(through: last, bytes: bytes, commit: machine.committed)
+        peers[number].progress.recordSent(through: last, bytes: bytes, commit: applyCursors.committed)
         send(.append(request), to: peers[number].id)
     }
 

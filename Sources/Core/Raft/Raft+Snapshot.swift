@@ -52,8 +52,8 @@ extension Raft {
             verified = max(verified, offer.position.index)
             commit(through: offer.position.index)
         }
-        guard offer.position.index > machine.committed else {
-            return reply(installed: min(machine.committed, log.flushed), to: sender)
+        guard offer.position.index > applyCursors.committed else {
+            return reply(installed: min(applyCursors.committed, log.flushed), to: sender)
         }
         receiving = IncomingSnapshot(offer: offer, sender: sender)
         outbox.put(.receiveSnapshot(offer, from: sender))
@@ -75,7 +75,7 @@ extension Raft {
         ledLastTerm = false
         log.reset(to: position)
         memberships = MembershipHistory(base: installed, entries: [], after: position.index)
-        machine = ApplyCursors(snapshot: position.index)
+        applyCursors = ApplyCursors(snapshot: position.index)
         snapshot = position
         snapshotMembership = installed
         verified = position.index
@@ -87,7 +87,7 @@ extension Raft {
     /// Whether this log is known to be the beginning of the log of `peer`, its leader. A snapshot of that leader which
     /// ends later may then replace the state while the log stays.
     package func isLogPrefix(of peer: MemberID) -> Bool {
-        role == .follower && leader == peer && receiving == nil && max(verified, machine.committed) == log.last
+        role == .follower && leader == peer && receiving == nil && max(verified, applyCursors.committed) == log.last
     }
 
     /// Reports that the state machine was loaded from a peer's snapshot that ends at `position`. This member then helps
@@ -120,7 +120,7 @@ extension Raft {
     package mutating func onSnapshotTaken(_ position: Position, logStart: LogIndex? = nil) {
         defer { finishInput() }
         guard position.index > snapshot.index else { return }
-        guard position.index <= machine.applied && log.contains(position) else {
+        guard position.index <= applyCursors.applied && log.contains(position) else {
             fatalError("snapshot \(position) of another state: \(description)")
         }
         snapshot = position

@@ -107,13 +107,13 @@ extension Raft {
     // MARK: Events on the leader
 
     mutating func tickStandings() {
-        commitTimes.tick(commit: machine.committed)
+        commitTimes.tick(commit: applyCursors.committed)
         for number in peers.indices { peers[number].standing.wasInSync = isInSync(peers[number]) }
     }
 
     mutating func recordAnswer(_ number: Int) {
         if peers[number].standing.goal == nil || !isHeard(peers[number], within: settings.recentTicks) {
-            peers[number].standing.goal = machine.committed
+            peers[number].standing.goal = applyCursors.committed
         }
         peers[number].standing.heardAt = commitTimes.now
     }

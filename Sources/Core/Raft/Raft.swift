@@ -17,7 +17,8 @@ package struct Raft: ~Copyable, Sendable {
     var roleChanges: UInt64 = 0
 
     var log: LogView
-    var machine: ApplyCursors
+    /// Last entries that are committed, passed to the caller for applying, and applied.
+    var applyCursors: ApplyCursors
     var memberships: MembershipHistory
     /// Position that a leader offers to followers that need deleted entries. The snapshot file that is sent may cover
     /// later entries, too.
@@ -104,7 +105,7 @@ package struct Raft: ~Copyable, Sendable {
         log = LogView(base: restored.snapshot, runs: restored.runs, last: restored.lastIndex)
         memberships = MembershipHistory(
             base: restored.baseMembership, entries: restored.memberships, after: restored.snapshot.index)
-        machine = ApplyCursors(snapshot: max(restored.snapshot.index, restored.commit))
+        applyCursors = ApplyCursors(snapshot: max(restored.snapshot.index, restored.commit))
         snapshot = restored.snapshot
         snapshotMembership = restored.baseMembership
         term = restored.term
@@ -169,8 +170,8 @@ extension Raft {
     package var lastPosition: Position { log.lastPosition }
     package var writtenIndex: LogIndex { log.written }
     package var flushedIndex: LogIndex { log.flushed }
-    package var commitIndex: LogIndex { machine.committed }
-    package var appliedIndex: LogIndex { machine.applied }
+    package var commitIndex: LogIndex { applyCursors.committed }
+    package var appliedIndex: LogIndex { applyCursors.applied }
     /// The newest membership in the log, committed or not.
     package var membership: Membership { memberships.current }
     /// Index of the entry that set `membership`; 0 if that entry is no longer in the log.
@@ -180,14 +181,14 @@ extension Raft {
     package var snapshotPosition: Position { snapshot }
     /// True if this member leads and has applied the no-op of its term. Only then does it accept proposals (paper §8).
     package var isReady: Bool {
-        return role == .leader && machine.applied >= noop
+        return role == .leader && applyCursors.applied >= noop
     }
     package var transferTarget: MemberID? { transfer?.target }
 
     package var cursors: Cursors {
         Cursors(
             accepted: log.last, submitted: log.submitted, written: log.written, flushed: log.flushed,
-            committed: machine.committed, applying: machine.applying, applied: machine.applied)
+            committed: applyCursors.committed, applying: applyCursors.applying, applied: applyCursors.applied)
     }
 
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
@@ -203,7 +204,7 @@ extension Raft {
     /// entries count as being applied.
     package mutating func takeOutputs() -> [RaftOutput] {
         log.submit()
-        machine.submit()
+        applyCursors.submit()
         reads.isRoundUnsent = false
         return outbox.take()
     }
@@ -227,10 +228,10 @@ extension Raft {
 
     package mutating func onApplied(_ index: LogIndex) {
         defer { finishInput() }
-        guard index <= machine.applying else {
+        guard index <= applyCursors.applying else {
             fatalError("applied \(index) which was never committed: \(description)")
         }
-        machine.apply(through: index)
+        applyCursors.apply(through: index)
     }
 
     /// Appends `count` entries, which the caller must write. To change the membership, call `change` instead.

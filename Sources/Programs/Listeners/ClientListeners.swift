@@ -272,7 +272,7 @@ package final class ClientListeners {
         metrics.connections = connectionCount(of: gateway)
         metrics.arrivingBytes = memory.usedBytes
         metrics.waitingConnections = memory.waitingCount
-        metrics.arrivingBytes += hub.replica.ledger.localTotal(of: .grpcRequests)
+        metrics.arrivingBytes += hub.replica.quotas.localTotal(of: .grpcRequests)
         return metrics
     }
 

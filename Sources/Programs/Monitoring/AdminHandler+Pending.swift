@@ -39,7 +39,7 @@ extension AdminHandler {
                     + "'holdfast half commit', or 'holdfast half rollback' to discard the message.")
         }
         // From half of the limit on, one owner may have used up its quota.
-        if counts.open >= replica.ledger.limits[.halfMessages] / 2 {
+        if counts.open >= replica.quotas.limits[.halfMessages] / 2 {
             raise(
                 .halfMessagesFull,
                 "\(counts.open) half messages are open, so the users with the most may be refused new ones.",

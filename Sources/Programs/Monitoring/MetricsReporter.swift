@@ -97,7 +97,7 @@ package final class MetricsReporter: AdminHandler {
         addRetentionMetrics(to: &page)
         addTransactionMetrics(to: &page)
         addDedupMetrics(to: &page)
-        addLedgerMetrics(to: &page)
+        addQuotaMetrics(to: &page)
         addBackupMetrics(to: &page)
         addTieredStorageMetrics(to: &page)
         addShardMetrics(to: &page)

@@ -26,7 +26,7 @@ package final class Permissions {
     package let isNode: Bool
     /// Quota usage for the memory of the client's requests; nil for the node itself.
     package private(set) lazy var quotaUsage =
-        isNode ? nil : authorizer.node.replica.ledger.quotaUsage(of: client.principal)
+        isNode ? nil : authorizer.node.replica.quotas.quotaUsage(of: client.principal)
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
     private var changedAt: UInt64 = 0

@@ -124,7 +124,7 @@ package final class GatewayHub {
         proxy.onRoom = { [unowned self] in for link in clients(where: \.isPaused) { link.markDirty() } }
         authorizer.ownerOfTopic = { [unowned self] name in gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first }
         replica.queueEnvironment.policy = deadLetterPermissions
-        replica.ledger.limits.areRulesEnforced = settings.access.isEnforced
+        replica.quotas.limits.areRulesEnforced = settings.access.isEnforced
         if settings.access.isEnforced { replica.diskQuotas.isAdministrator = authorizer.isAdministrator }
     }
 

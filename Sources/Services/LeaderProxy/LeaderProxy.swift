@@ -108,7 +108,7 @@ package final class LeaderProxy {
         self.turns = turns
         self.settings = settings
         lastTick = node.clock.now
-        budget = ProxyBudget(node.replica.ledger)
+        budget = ProxyBudget(node.replica.quotas)
         calls = PendingCalls(budget)
         node.router.relay = relay
         serveAppliedIndex()

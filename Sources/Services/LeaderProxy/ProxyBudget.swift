@@ -8,20 +8,20 @@ final class ProxyBudget {
     /// Memory that each append or call needs besides its bytes, in bytes.
     private static let overheadBytes = 512
 
-    private let ledger: Ledger
+    private let quotas: QuotaTable
     /// Quota usage of the node's own requests. They serve all users, and have limits of their own, so no quota applies.
     private let node: QuotaUsage
     /// Users that have exceeded half of their quota, and have not fallen to three quarters of that since.
     private var full: [QuotaUsage] = []
 
-    init(_ ledger: Ledger) {
-        self.ledger = ledger
-        node = ledger.quotaUsage(of: .cluster)
+    init(_ quotas: QuotaTable) {
+        self.quotas = quotas
+        node = quotas.quotaUsage(of: .cluster)
     }
 
-    var bytes: Int { ledger.localTotal(of: .proxyMemory) }
+    var bytes: Int { quotas.localTotal(of: .proxyMemory) }
 
-    private var freeBytes: Int { ledger.limits[.proxyMemory] - bytes }
+    private var freeBytes: Int { quotas.limits[.proxyMemory] - bytes }
 
     func isFull(for usage: QuotaUsage) -> Bool { full.contains { $0 === usage } }
 

@@ -47,15 +47,15 @@ struct TransactionEvictionTests {
     }
 
     @Test(.slow) func theOwnersLongestIdleIDsMakeRoom() throws {
-        let (bytes, late) = (replica.ledger.usage(of: .transactions), try addition(to: "b"))
+        let (bytes, late) = (replica.quotas.usage(of: .transactions), try addition(to: "b"))
         // The leader confirms its clock after its first command, which gives the ids so far the same time.
         cluster.run(milliseconds: 1_500)
         #expect(initialize("a") == nil && remainingIDs() == "abcdo")
         #expect(initialize("e") == nil && initialize("f") == nil)
         #expect(remainingIDs() == "adefo")
-        #expect(replica.ledger.usage(of: .transactions) == bytes && replica.brokerMetrics.evictedTransactionalIDs == 2)
+        #expect(replica.quotas.usage(of: .transactions) == bytes && replica.brokerMetrics.evictedTransactionalIDs == 2)
         #expect(replica.broker.preview(.transactions(late)) == .refused(.unknownTransaction))
-        #expect(!replica.ledger.isQuotaUsedUp(of: .transactions))
+        #expect(!replica.quotas.isQuotaUsedUp(of: .transactions))
     }
 
     @Test(.slow) func openTransactionsStayEvenBeforeTheyAreApplied() throws {
@@ -63,7 +63,7 @@ struct TransactionEvictionTests {
         let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isQuota: true)
         for _ in 0..<2 { #expect(initialize("e") == refusal && remainingIDs() == "abcdo") }
         #expect(propose(.evict(names: ["a"], keeping: 9)) == nil && remainingIDs() == "abcdo")
-        #expect(replica.ledger.isQuotaUsedUp(of: .transactions))
+        #expect(replica.quotas.isQuotaUsedUp(of: .transactions))
     }
 
     @Test(.slow) func idleIDsLeaveRoomForPartitionsThatJoinByABatch() {
@@ -71,7 +71,7 @@ struct TransactionEvictionTests {
             #expect(initialize(ByteString("\(number)"), by: number == 5 ? "other" : "job") == nil)
             cluster.run(milliseconds: 10)
         }
-        #expect(replica.ledger.refusal(390, of: .transactions, for: .user("job")) == nil)
+        #expect(replica.quotas.refusal(390, of: .transactions, for: .user("job")) == nil)
     }
 
     @Test(.slow) func anEvictedIDNeedsRoomToReturn() {

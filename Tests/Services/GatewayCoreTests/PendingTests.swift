@@ -313,7 +313,7 @@ struct PendingTests {
         var settings = GatewaySettings()
         settings.access.isEnforced = true
         let nodes = try ProxyCluster(settings: settings)
-        for member in nodes.cluster.members { nodes.hub(member).replica.ledger.limits[.halfMessages] = 1 }
+        for member in nodes.cluster.members { nodes.hub(member).replica.quotas.limits[.halfMessages] = 1 }
         let (offset, follower) = (try nodes.half("a"), try nodes.follower())
         #expect(throws: OperationError.refused(.queueFull)) { try nodes.half("b") }
         let gateway = nodes.gateway(follower)

@@ -189,11 +189,11 @@ struct SubscriptionTests {
     }
 
     @Test func unsettledMessagesAreChargedAgainByTheNextLeader() throws {
-        let first = try hub.replica.ledger
+        let first = try hub.replica.quotas
         #expect(try take(1) == "a1 b1 c1" && settle(0, 1))
         #expect(first.usage(of: .unsettled)[.anonymous] == 2)
         try changeLeader()
-        #expect(try take(2) == "" && hub.replica.ledger.usage(of: .unsettled)[.anonymous] == 2)
+        #expect(try take(2) == "" && hub.replica.quotas.usage(of: .unsettled)[.anonymous] == 2)
     }
 
     @Test func aBatchThatCannotBeDecodedIsDeliveredAsAPlaceholder() throws {

@@ -20,7 +20,7 @@ struct TenantTests {
         limits[.topics] = 16
         usage.add(intruder, to: .user("eve"))
         usage.add(other, to: .user("shop"))
-        let wrong = LedgerCheck.quotas(
+        let wrong = QuotaCheck.quotas(
             of: .topics, usage, limits, intruder: .user("eve"), others: [.user("shop")], piece: 1)
         #expect((wrong == nil) == isAccepted)
     }

@@ -12,7 +12,7 @@ package enum AppendResult {
     case appended(index: UInt64)
     /// This node no longer leads, or transfers leadership. Retriable.
     case notLeading
-    /// The command is too large for an entry, needs a higher cluster level, or would exceed a limit of the `Ledger`.
+    /// The command is too large for an entry, needs a higher cluster level, or would exceed a limit in `QuotaTable`.
     case refused(BrokerError)
 }
 
@@ -45,13 +45,13 @@ package final class Leader {
     private let appender: LogAppender
     private let raftLeader: RaftLeader
     private let clock: ClusterClock
-    private let ledger: Ledger
+    private let quotas: QuotaTable
     /// See `Replica.mostNeededCopies(ofTopic:)`.
     private let neededCopies: (UInt32) -> Int
 
     init(
         context: NodeContext, consensus: Consensus, machine: BrokerMachine, appender: LogAppender,
-        raftLeader: RaftLeader, clock: ClusterClock, ledger: Ledger, neededCopies: @escaping (UInt32) -> Int
+        raftLeader: RaftLeader, clock: ClusterClock, quotas: QuotaTable, neededCopies: @escaping (UInt32) -> Int
     ) {
         self.context = context
         self.consensus = consensus
@@ -59,7 +59,7 @@ package final class Leader {
         self.appender = appender
         self.raftLeader = raftLeader
         self.clock = clock
-        self.ledger = ledger
+        self.quotas = quotas
         self.neededCopies = neededCopies
         term = raftLeader.term
         admission = Admission(leading: machine.broker, term: term)
@@ -141,7 +141,7 @@ package final class Leader {
     }
 
     /// Proposes one command as an entry of its own. `author` owns what the command makes. With `isReserved`, the caller
-    /// has the command's reservations in the `Ledger`.
+    /// has the command's reservations in the `QuotaTable`.
     package func propose(
         _ command: Command, by author: Principal = .anonymous, isReserved: Bool = false, waiter: (any CommitWaiter)?,
         ticket: UInt64
@@ -167,11 +167,11 @@ package final class Leader {
 
     /// Reserves all that `command` adds. If it needs the room of idle transactional ids, proposes their eviction.
     private func reserve(for command: Command, by author: Principal) throws(BrokerError) -> [Reservation] {
-        let victims = try eviction.eviction(before: command, by: author, machine.broker, ledger) {
+        let victims = try eviction.eviction(before: command, by: author, machine.broker, quotas) {
             admission.isOpen($0) || admission.isEnding($0.producer.id) || commitLacksCopies($0)
         }
-        guard let (names, keeping) = victims else { return try ledger.reserve(for: command, by: author) }
-        let claims = try ledger.reserve(for: command, by: author, unchecked: .transactions)
+        guard let (names, keeping) = victims else { return try quotas.reserve(for: command, by: author) }
+        let claims = try quotas.reserve(for: command, by: author, unchecked: .transactions)
         if case .refused(let error) = propose(
             .transactions(.evict(names: names, keeping: keeping)), waiter: nil, ticket: 0)
         {
@@ -264,7 +264,7 @@ package final class Leader {
         }
         return admission.admit(
             batches, to: key, broker: machine.broker, now: max(appender.lastTimestamp, time.lowerBound), time: time,
-            earlier: earlier, mayJoin: mayJoin, ids: ids, limits: ledger.limits)
+            earlier: earlier, mayJoin: mayJoin, ids: ids, limits: quotas.limits)
     }
 
     /// Like `admit`, for batches that keep their offsets. See `Admission.admitImported`.

@@ -20,15 +20,15 @@ struct TransactionEviction {
     /// Eviction that must precede `command`. Nil if the command has room, or if eviction cannot make room. The ids
     /// for which `isBusy` is true stay.
     func eviction(
-        before command: Command, by author: Principal, _ broker: Broker, _ ledger: Ledger,
+        before command: Command, by author: Principal, _ broker: Broker, _ quotas: QuotaTable,
         except isBusy: (Transaction) -> Bool
     ) throws(BrokerError) -> (names: [ByteString], keeping: UInt32)? {
         guard let name = command.usedTransactionalID else { return nil }
         // The applied state still has this id, so the command would create it again without a claim.
         if evictedAt[name] != nil { throw .concurrentTransactions }
-        let margin = ledger.limits[.transactions] / Self.limitPerMargin
+        let margin = quotas.limits[.transactions] / Self.limitPerMargin
         guard let claim = broker.claims(of: command, by: author).first(where: { $0.resource == .transactions }),
-            ledger.refusal(claim.amount + margin, of: .transactions, for: claim.owner) != nil
+            quotas.refusal(claim.amount + margin, of: .transactions, for: claim.owner) != nil
         else { return nil }
         func idleIDs(freeing bytes: Int) -> [ByteString]? {
             broker.idleTransactions(of: claim.owner, freeing: bytes, limit: Self.searchLimit) {
@@ -37,10 +37,10 @@ struct TransactionEviction {
         }
         // The owner's quota shrinks as other owners grow. Freeing twice as much then restores the margin.
         let applied = broker.use(of: .transactions, by: claim.owner)
-        let lacksMargin = ledger.limits.refusal(margin, of: .transactions, for: claim.owner, applied) != nil
+        let lacksMargin = quotas.limits.refusal(margin, of: .transactions, for: claim.owner, applied) != nil
         let names = (lacksMargin ? idleIDs(freeing: 2 * claim.amount) : nil) ?? idleIDs(freeing: claim.amount)
         let evicted = broker.use(of: .evictedTransactions, by: claim.owner)
-        let keeping = ledger.limits.quota(of: .evictedTransactions, for: claim.owner, evicted)
+        let keeping = quotas.limits.quota(of: .evictedTransactions, for: claim.owner, evicted)
         return names.map { ($0, UInt32(clamping: keeping)) }
     }
 

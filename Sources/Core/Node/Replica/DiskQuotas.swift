@@ -61,14 +61,17 @@ package final class DiskQuotas {
     private let context: NodeContext
     private let storage: Storage
     private let machine: BrokerMachine
-    private let ledger: Ledger
+    private let quotaTable: QuotaTable
     private let diskSpace: DiskSpaceMonitor
 
-    init(context: NodeContext, storage: Storage, machine: BrokerMachine, ledger: Ledger, diskSpace: DiskSpaceMonitor) {
+    init(
+        context: NodeContext, storage: Storage, machine: BrokerMachine, quotaTable: QuotaTable,
+        diskSpace: DiskSpaceMonitor
+    ) {
         self.context = context
         self.storage = storage
         self.machine = machine
-        self.ledger = ledger
+        self.quotaTable = quotaTable
         self.diskSpace = diskSpace
     }
 
@@ -97,7 +100,9 @@ package final class DiskQuotas {
     }
 
     /// Most bytes that `owner` may hold now without a refusal; nil for all of the disk. Only known if `isShort`.
-    package func quota(of owner: Principal) -> Int? { ledger.limits.hasQuota(owner) ? Self.factor * freeBytes : nil }
+    package func quota(of owner: Principal) -> Int? {
+        quotaTable.limits.hasQuota(owner) ? Self.factor * freeBytes : nil
+    }
 
     /// Whether some owner has nine tenths of its quota.
     package var isQuotaUsedUp: Bool {

@@ -19,7 +19,7 @@ package final class Replica {
     package let diskSpace: DiskSpaceMonitor
     package let diskQuotas: DiskQuotas
     package let clusterClock: ClusterClock
-    package let ledger: Ledger
+    package let quotas: QuotaTable
     package let queueFactory: any QueueServiceFactory
     package let backupService: any BackupService
     /// Whether this node has the setting `object-store`.
@@ -46,11 +46,11 @@ package final class Replica {
         context = NodeContext(replication.context, settings: environment.settings, callbacks: machine.callbacks)
         queueFactory = environment.queueFactory
         hasBucket = environment.objectStore != nil
-        ledger = Ledger(environment.settings.limits, machine)
+        quotas = QuotaTable(environment.settings.limits, machine)
         let entries = LogReader(context, storage, replication.locator)
         reader = PartitionReader(context, storage, machine, entries, store: environment.objectStore)
         diskQuotas = DiskQuotas(
-            context: context, storage: storage, machine: machine, ledger: ledger, diskSpace: diskSpace)
+            context: context, storage: storage, machine: machine, quotaTable: quotas, diskSpace: diskSpace)
         backupService = environment.backupService.init(
             replication, context, machine, entries, cluster: cluster, store: environment.objectStore)
 
@@ -110,7 +110,7 @@ extension Replica: ReplicaOwner {
     package func onLeadershipBegan(_ raftLeader: RaftLeader) {
         let new = Leader(
             context: context, consensus: consensus, machine: machine, appender: appender, raftLeader: raftLeader,
-            clock: clusterClock, ledger: ledger, neededCopies: { [unowned self] in mostNeededCopies(ofTopic: $0) })
+            clock: clusterClock, quotas: quotas, neededCopies: { [unowned self] in mostNeededCopies(ofTopic: $0) })
         new.start(LeaderTasks(leader: new, replica: self, schedule: schedule))
         leader = new
         new.start(queueFactory.makeService(self, new))

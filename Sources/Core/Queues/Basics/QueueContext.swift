@@ -32,7 +32,7 @@ final class QueueContext {
     /// Cluster time that has certainly been reached, in milliseconds since 1970.
     var agreedMilliseconds: Int64 { replica.clusterClock.agreedMilliseconds }
     var broker: Broker { replica.broker }
-    var ledger: Ledger { replica.ledger }
+    var quotas: QuotaTable { replica.quotas }
     /// Whether the leader refuses new messages because disks are low on space.
     var areWritesBlocked: Bool { replica.diskSpace.areWritesBlocked }
     var isBudgetSpent: Bool { budget.isSpent }

@@ -153,9 +153,9 @@ package final class ImportPlan {
         where registry.policies.match(new, in: list, steps: &cost) == .tooCostly {
             throw .costlyPolicies(.queue(name))
         }
-        let ledger = manager.context.ledger
-        guard ledger.refusal(new.memoryBytes, of: .queues, for: .cluster, besides: queueUsage) == nil,
-            ledger.refusal(new.metadataBytes, of: .metadata, for: .cluster, besides: metadataUsage) == nil
+        let quotas = manager.context.quotas
+        guard quotas.refusal(new.memoryBytes, of: .queues, for: .cluster, besides: queueUsage) == nil,
+            quotas.refusal(new.metadataBytes, of: .metadata, for: .cluster, besides: metadataUsage) == nil
         else {
             throw .outOfMemory(.queues, user: "")
         }

@@ -72,14 +72,14 @@ final class QueueLog: CommitWaiter {
     }
 
     /// Proposes a command after the pending entry. Other requests for `name` wait until it is applied. If the
-    /// ledger has no room for the command, `reply` is called at once.
+    /// quota table has no room for the command, `reply` is called at once.
     func propose(
         _ command: Command, by author: Principal = .anonymous, changing name: QueueName? = nil,
         _ reply: @escaping QueueReply<Void>
     ) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         let claims: [Reservation]
-        do { claims = try context.ledger.reserve(for: command, by: author) } catch {
+        do { claims = try context.quotas.reserve(for: command, by: author) } catch {
             return reply(.failure(.broker(error)))
         }
         sealEntry()

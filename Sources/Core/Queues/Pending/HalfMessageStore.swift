@@ -27,7 +27,7 @@ package final class HalfMessageStore {
     private lazy var reader = InternalReader(context, maximumBytes: 0) { [unowned self] in isDue = true }
     private var queues: [ByteString: InternalQueue] = [:]
     private var requests = Deque<Request>()
-    /// Offsets of the messages that count in the ledger. Those of earlier leaders count once the checker has read them.
+    /// Offsets of the messages in the quota table. Those of earlier leaders count once the checker has read them.
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
     var isDue = false
@@ -71,7 +71,7 @@ package final class HalfMessageStore {
 
     /// Forgets all requests. Returns the functions that fail them.
     func close() -> [(QueueError) -> Void] {
-        context.ledger.clear(.halfMessages)
+        context.quotas.clear(.halfMessages)
         meter.close()
         return requests.takeAll().map(\.fail)
     }
@@ -109,10 +109,10 @@ package final class HalfMessageStore {
         if let blocked = owners.first(where: context.diskQuotas.blockedSenders.contains) { return blocked }
         // Messages whose owner is not known yet count only in the total.
         var added = Tally<Principal>()
-        let known = context.ledger.use(of: .halfMessages, by: .cluster).total
+        let known = context.quotas.use(of: .halfMessages, by: .cluster).total
         added.add(Int(open.ready.count + proposed) - known, to: .cluster)
         for owner in owners {
-            if context.ledger.refusal(1, of: .halfMessages, for: owner, besides: added) != nil { return owner }
+            if context.quotas.refusal(1, of: .halfMessages, for: owner, besides: added) != nil { return owner }
             added.add(1, to: owner)
         }
         return nil
@@ -122,7 +122,7 @@ package final class HalfMessageStore {
     package func count(_ owners: [Principal], from offset: Int64) {
         guard !owners.isEmpty else { return }
         counted.insert(offset..<offset + Int64(owners.count))
-        for owner in owners { context.ledger.add(1, of: .halfMessages, for: owner) }
+        for owner in owners { context.quotas.add(1, of: .halfMessages, for: owner) }
     }
 
     /// Makes a message count if it is open, and not otherwise. Call it after each read or change of a message.
@@ -133,7 +133,7 @@ package final class HalfMessageStore {
         let isOpen = queue.ready.contains(offset)
         guard isOpen != counted.contains(offset) else { return }
         if isOpen { counted.insert(offset..<offset + 1) } else { counted.remove(offset) }
-        if context.isOpen { context.ledger.add(isOpen ? 1 : -1, of: .halfMessages, for: origin.owner) }
+        if context.isOpen { context.quotas.add(isOpen ? 1 : -1, of: .halfMessages, for: origin.owner) }
     }
 
     // MARK: Ending

@@ -50,16 +50,16 @@ final class QueueLifecycle {
     /// Whether the queue's owner has enough memory left to declare this queue.
     func hasCapacity(for queue: QueueDeclaration, isExclusive: Bool = false) -> Bool {
         let owner = Principal(declaredBy: queue.owner)
-        return context.ledger.refusal(queue.memoryBytes, of: .queues, for: owner) == nil
+        return context.quotas.refusal(queue.memoryBytes, of: .queues, for: owner) == nil
             && (isExclusive
-                || context.ledger.refusal(queue.metadataBytes, of: .metadata, for: owner) == nil
+                || context.quotas.refusal(queue.metadataBytes, of: .metadata, for: owner) == nil
                     && deletionRefusal(for: queue) == nil)
     }
 
     /// Error if the queue's owner has deleted too many topics. A deletion is never refused, so a declaration needs the
     /// room for it. An exclusive queue leaves no name behind, and needs none.
     func deletionRefusal(for queue: QueueDeclaration) -> BrokerError? {
-        context.ledger.refusal(1, of: .deletedTopics, for: Principal(declaredBy: queue.owner))
+        context.quotas.refusal(1, of: .deletedTopics, for: Principal(declaredBy: queue.owner))
     }
 
     /// Whether a topic blocks this name for a new queue. An auto-created topic without settings that never had a record

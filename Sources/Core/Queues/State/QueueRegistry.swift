@@ -232,7 +232,7 @@ final class QueueRegistry {
         }
         queue.messages.mustCloseGaps =
             state.gapBytes > 0
-            && context.ledger.refusal(1, of: .queueGaps, for: Principal(declaredBy: state.declaration.owner)) != nil
+            && context.quotas.refusal(1, of: .queueGaps, for: Principal(declaredBy: state.declaration.owner)) != nil
         let end = queue.messages.end
         let readyBefore = queue.messages.ready.count
         queue.surplus.update(ready: readyBefore, held: queue.unstable)

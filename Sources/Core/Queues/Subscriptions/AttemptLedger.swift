@@ -33,9 +33,9 @@ final class AttemptLedger {
     /// Maximum number of unsettled messages of a partition, at this moment. `usage` belongs to the subscription's
     /// owner. It lacks the messages of earlier leaders until this leader has examined them.
     func partitionLimit(for usage: QuotaUsage) -> Int {
-        let total = max(context.ledger.localTotal(of: .unsettled), context.broker.subscriptions.unsettledCount)
+        let total = max(context.quotas.localTotal(of: .unsettled), context.broker.subscriptions.unsettledCount)
         let use = ResourceUse(total: total, own: usage[.unsettled])
-        let quota = context.ledger.limits.quota(of: .unsettled, for: usage.owner, use)
+        let quota = context.quotas.limits.quota(of: .unsettled, for: usage.owner, use)
         return context.environment.subscriptionLimits.unsettledOfPartition(own: use.own, quota: quota)
     }
 
@@ -264,7 +264,7 @@ final class AttemptLedger {
 
     func close() {
         holdings = ChunkedArray()
-        context.ledger.clear(.unsettled)
+        context.quotas.clear(.unsettled)
     }
 }
 

@@ -47,7 +47,7 @@ final class LeaderSubscription {
     var nextWarning = Instant.zero
     var isDue = false
 
-    init(stored: Subscription, broker: Broker, ledger: Ledger) {
+    init(stored: Subscription, broker: Broker, quotas: QuotaTable) {
         id = stored.id
         group = stored.group
         topic = stored.topic
@@ -55,7 +55,7 @@ final class LeaderSubscription {
         holdsRetries = broker.isRetryTopic(stored.topic, ofGroup: stored.group)
         lastCommit = stored.lastCommit
         lastUser = stored.owner
-        quotaUsage = ledger.quotaUsage(of: stored.owner)
+        quotaUsage = quotas.quotaUsage(of: stored.owner)
         settings = SubscriptionSettings(group: group, stored.kind, topics: [topic], broker)
     }
 

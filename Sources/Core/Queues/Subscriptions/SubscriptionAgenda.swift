@@ -51,7 +51,7 @@ final class SubscriptionAgenda {
     func subscription(_ id: UInt64) -> LeaderSubscription? {
         guard let stored = context.broker.subscriptions[id] else { return nil }
         if let found = loaded[id] { return found }
-        let new = LeaderSubscription(stored: stored, broker: context.broker, ledger: context.ledger)
+        let new = LeaderSubscription(stored: stored, broker: context.broker, quotas: context.quotas)
         loaded[id] = new
         rotation.append(new)
         context.charge(Steps.queue + stored.positions.count)
@@ -70,7 +70,7 @@ final class SubscriptionAgenda {
         else { return nil }
         if !stored.hasPosition(number) {
             do {
-                let reservation = try context.ledger.reserve(1, of: .subscribedPartitions, for: stored.owner)
+                let reservation = try context.quotas.reserve(1, of: .subscribedPartitions, for: stored.owner)
                 owner.newPositions.append((number, reservation))
             } catch {
                 owner.lacksPositions = true

@@ -210,7 +210,7 @@ extension SubscriptionManager {
     package func counts(of stored: Subscription, partition: UInt32? = nil) -> SubscriptionCounts {
         let broker = context.broker
         let owner = agenda.loaded[stored.id]
-        let limit = ledger.partitionLimit(for: owner?.quotaUsage ?? context.ledger.quotaUsage(of: stored.owner))
+        let limit = ledger.partitionLimit(for: owner?.quotaUsage ?? context.quotas.quotaUsage(of: stored.owner))
         var sum = SubscriptionCounts()
         let count = UInt32(broker.partitionCount(ofTopic: stored.topic) ?? 0)
         for number in partition.map({ min($0, count)..<min($0, count) + 1 }) ?? 0..<count {

@@ -67,7 +67,7 @@ package final class SubscriptionManager {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         let sources = request.sources
         let user = request.user
-        if let error = context.ledger.refusal(sources.count, of: .pendingTakes, for: user) {
+        if let error = context.quotas.refusal(sources.count, of: .pendingTakes, for: user) {
             return reply(.failure(.refused(error)))
         }
         context.charge(Steps.request + Steps.message * sources.count)
@@ -146,7 +146,7 @@ package final class SubscriptionManager {
         let user = owner.lastUser
         let isNewKind = (!stored.isActive || stored.kind != kind) && context.now >= owner.nextActivation
         let isNewUser =
-            context.ledger.limits.areRulesEnforced && context.broker.subscriptions.users(ofGroup: group).wouldAdd(user)
+            context.quotas.limits.areRulesEnforced && context.broker.subscriptions.users(ofGroup: group).wouldAdd(user)
             && context.broker.name(ofTopic: owner.topic).map(TopicName.isOfGroup) == false
         guard isNewKind || isNewUser else { return }
         if isNewKind { owner.nextActivation = context.now + Self.watchTime }
@@ -290,7 +290,7 @@ package final class SubscriptionManager {
     private func revisit(_ owner: LeaderSubscription, _ stored: Subscription) {
         refresh(owner, stored)
         agenda.retryUnmatched(of: owner)
-        if owner.lacksPositions, context.ledger.refusal(1, of: .subscribedPartitions, for: stored.owner) == nil {
+        if owner.lacksPositions, context.quotas.refusal(1, of: .subscribedPartitions, for: stored.owner) == nil {
             owner.lacksPositions = false
             wakeups.append((owner, .max))
         }

@@ -100,7 +100,7 @@ final class SubscriptionStarter {
         if key.group.count > Self.maximumGroupBytes {
             return .tooMany("bytes in the name of a group", limit: Self.maximumGroupBytes)
         }
-        let isCrowded = isNew && pending.partitions > context.ledger.limits[.subscribedPartitions]
+        let isCrowded = isNew && pending.partitions > context.quotas.limits[.subscribedPartitions]
         return pending.replies >= Self.maximumReplies || isCrowded ? .entryFull : nil
     }
 

@@ -60,7 +60,7 @@ final class TakeDispatcher {
         take.reply = reply
         takes[Key(group: request.group, token: request.token)] = take
         deadlines.insert(take, number: take.number, at: deadline)
-        context.ledger.add(request.sources.count, of: .pendingTakes, for: request.user)
+        context.quotas.add(request.sources.count, of: .pendingTakes, for: request.user)
         return take
     }
 
@@ -73,7 +73,7 @@ final class TakeDispatcher {
         guard context.isOpen, let reply = take.reply.take() else { return }
         takes[Key(group: take.request.group, token: take.request.token)] = nil
         deadlines.remove(number: take.number, at: take.deadline)
-        context.ledger.add(-take.request.sources.count, of: .pendingTakes, for: take.request.user)
+        context.quotas.add(-take.request.sources.count, of: .pendingTakes, for: take.request.user)
         for subscription in take.subscriptions { subscription.takeCount -= 1 }
         context.charge(Steps.request + take.subscriptions.count + 2 * Steps.copying(take.byteCount))
         let answer = take.finish()
@@ -102,7 +102,7 @@ final class TakeDispatcher {
             takes = [:]
             deadlines = TimerList()
         }
-        context.ledger.clear(.pendingTakes)
+        context.quotas.clear(.pendingTakes)
         return deadlines.items
     }
 

@@ -87,7 +87,7 @@ package final class StateComparison {
 
     private func takeSample() {
         guard !isHashing, context.ticks >= nextSampleTick, machine.appliedIndex > 0, !consensus.raft.lacksState,
-            !storage.restart.isInProgress, !consensus.otherMembers.isEmpty
+            !storage.processRestart.isInProgress, !consensus.otherMembers.isEmpty
         else { return }
         let state = machine.state
         let point = StateSample.Point(index: machine.appliedIndex, format: state.digestFormat)

@@ -231,10 +231,10 @@ final class StateRecovery {
     /// acknowledged. Until the leader has sent them again, this node's vote is marked
     /// (`Raft+Rejoin.swift`).
     private func replaceLog(after base: LogPoint, with fetched: FetchedSnapshot) {
-        guard !transfers.isReplacingLog, case .notNeeded = storage.restart,
+        guard !transfers.isReplacingLog, case .notNeeded = storage.processRestart,
             base.index < fetched.metadata.firstNeededIndex, isNeeded(base)
         else { return }
-        storage.restart = .waiting(base: base, snapshot: fetched.metadata)
+        storage.processRestart = .waiting(base: base, snapshot: fetched.metadata)
         replaceLogIfPossible()
     }
 
@@ -244,8 +244,8 @@ final class StateRecovery {
 
     /// Replaces the log, unless a write is in progress. If there is no free file for a new log, the old one stays.
     func replaceLogIfPossible() {
-        guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
-        storage.restart = .notNeeded
+        guard case .waiting(let base, let snapshot) = storage.processRestart, storage.isIdle else { return }
+        storage.processRestart = .notNeeded
         guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
         storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
     }

@@ -49,10 +49,10 @@ final class Applier {
     }
 
     /// Whether entries wait for the next turn of the event loop.
-    var isPaused: Bool { state == .paused && !storage.restart.hasReplacedLog }
+    var isPaused: Bool { state == .paused && !storage.processRestart.hasReplacedLog }
 
     func applyCommitted() {
-        guard state == .idle, !consensus.raft.lacksState, !storage.restart.isInProgress else { return }
+        guard state == .idle, !consensus.raft.lacksState, !storage.processRestart.isInProgress else { return }
         let before = machine.appliedIndex
         var steps = 0
         while machine.appliedIndex < consensus.raft.commitIndex, !pause(after: steps) {

@@ -74,7 +74,7 @@ package final class EntryLocator {
     private func positionsRead(_ result: Result<ReleasedSegment.Positions, DiskError>, of segment: ReleasedSegment)
         -> Bool
     {
-        guard case .notNeeded = storage.restart else { return false }
+        guard case .notNeeded = storage.processRestart else { return false }
         // If the segment was deleted during the read, a failure of the read is harmless.
         guard storage.log.releasedSegment(of: segment.first)?.file == segment.file else { return true }
         switch result.map({ storage.log.restore($0, of: segment) }) {

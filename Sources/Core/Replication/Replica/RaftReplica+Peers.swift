@@ -7,7 +7,7 @@ import HoldfastRaft
 extension RaftReplica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
-        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        guard context.fault == nil, !storage.processRestart.ignoresMessages else { return }
         switch frame {
         // More entries would make a huge segment, which this node frees much later than the leader frees its own. The
         // leader sends them again after a heartbeat.
@@ -48,7 +48,7 @@ extension RaftReplica {
 
     /// Handles bytes of a frame that is not complete yet. A timeout must not end while the awaited frame arrives.
     func onContact(with peer: NodeID, in lane: PeerLane?) {
-        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        guard context.fault == nil, !storage.processRestart.ignoresMessages else { return }
         if lane == .copies {
             snapshotTransfers.onContact(with: peer)
             repair.onContact()

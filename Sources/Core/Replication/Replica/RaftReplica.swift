@@ -112,10 +112,10 @@ package final class RaftReplica {
         transfer.flush = { [unowned self] all in if all { owner?.flushAll() } else { owner?.flushOpenEntry() } }
         locator.onSuspect = { [unowned self] in repair.suspect($0) }
         diskSpace.onLow = { [unowned self] in freeSpace() }
-        maintenance.onJobEnded = { [unowned self] in snapshotTransfers.restartLogIfPossible() }
+        maintenance.onJobEnded = { [unowned self] in snapshotTransfers.resetLogIfPossible() }
         snapshotTransfers.onStateReplaced = { [unowned self] in owner?.onStateReplaced() }
         snapshotTransfers.onFetched = { [unowned self] in repair.onSnapshotFetched($0) }
-        snapshotTransfers.onLogRestarted = { [unowned self] in
+        snapshotTransfers.onLogReset = { [unowned self] in
             repair.onDamageChanged()
             applier.applyCommitted()
         }
@@ -158,7 +158,7 @@ package final class RaftReplica {
     }
 
     private func tickParts() {
-        guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        guard context.fault == nil, !storage.processRestart.ignoresMessages else { return }
         context.countTick()
         if leader != nil || !consensus.isLeader && consensus.leaderID != nil { lastLedAt = context.clock.inputTime }
         owner?.onTick(.beforeRaft)
@@ -171,7 +171,7 @@ package final class RaftReplica {
         transfer.tick()
         if let leader { membership.recordPeerIdentities(leader) }
         reports.tick()
-        snapshotTransfers.restartLogIfPossible()
+        snapshotTransfers.resetLogIfPossible()
         tickMaintenance()
         repair.tick()
         scrubber.tick()
@@ -250,11 +250,11 @@ package final class RaftReplica {
         switch completion {
         case .finished(let token):
             storage.onBatchFinished(token)
-            snapshotTransfers.restartLogIfPossible()
+            snapshotTransfers.resetLogIfPossible()
             repair.onDiskProgress()
         case .failed(_, let failure): context.stop(.disk(failure))
         // Ignore the results of reads and jobs that began before the log was replaced.
-        case _ where storage.restart.hasReplacedLog: return
+        case _ where storage.processRestart.hasReplacedLog: return
         case .read(let token, let bytes): storage.onRead(token, bytes)
         case .readFailed(let token, _): storage.onRead(token, nil)
         case .job(let token, let failure): storage.onJobEnded(token, failure)

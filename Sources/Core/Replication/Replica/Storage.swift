@@ -14,10 +14,12 @@ package final class Storage {
 
     package let log: LogStore
     package internal(set) var cache: EntryCache
-    var restart = ProcessRestart.notNeeded
-    /// Pending reset of the log after a snapshot was received. The reset waits for a spare file, and for all writes in
-    /// progress.
-    var pendingRestart: LogRestart?
+    /// Progress of a repair that rewrites the log or the snapshot on disk, after which the process exits and starts
+    /// again.
+    var processRestart = ProcessRestart.notNeeded
+    /// Replacement of the log by an empty one, after the leader has sent a snapshot. The process keeps running. The
+    /// reset waits for a spare file, and for all writes in progress.
+    var pendingLogReset: LogReset?
 
     private let disk: any DiskQueue
     private let context: ReplicaContext
@@ -38,7 +40,7 @@ package final class Storage {
     }
 
     /// Whether a received snapshot is about to reset the log.
-    package var awaitsReset: Bool { pendingRestart != nil }
+    package var awaitsReset: Bool { pendingLogReset != nil }
     /// Whether no write is in progress.
     var isIdle: Bool { work.isIdle }
 
@@ -92,7 +94,7 @@ package final class Storage {
 
     /// Runs `operations`, then stops the node with `fault`. The node ignores all messages meanwhile.
     func restartProcess(_ fault: NodeError, after operations: [DiskOperation], replacesLog: Bool = false) {
-        restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
+        processRestart = .writing(replacesLog: replacesLog || processRestart.hasReplacedLog)
         submit(operations + [.rewriteMissingFiles]) { [context] in context.stop(fault) }
     }
 

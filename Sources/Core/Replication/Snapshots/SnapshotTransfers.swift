@@ -4,7 +4,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Arguments of `LogStore.reset`, and the snapshot offer that Raft has accepted.
-struct LogRestart {
+struct LogReset {
     let offer: SnapshotOffer
     let base: LogPoint
     let snapshot: SnapshotMetadata
@@ -29,7 +29,7 @@ final class SnapshotTransfers {
     /// Called when the leader's snapshot has replaced the replicated state.
     var onStateReplaced: () -> Void = {}
     /// Called when the log has begun again after the position that the leader offered.
-    var onLogRestarted: () -> Void = {}
+    var onLogReset: () -> Void = {}
     var onFetched: (FetchedSnapshot) -> Void = { _ in }
 
     private(set) var download: SnapshotDownload
@@ -69,7 +69,7 @@ final class SnapshotTransfers {
     /// Number of fetches that have begun.
     var count: UInt64 { download.count }
     /// Whether a received snapshot is about to replace the log.
-    var isReplacingLog: Bool { consensus.raft.isReceivingSnapshot || storage.pendingRestart != nil }
+    var isReplacingLog: Bool { consensus.raft.isReceivingSnapshot || storage.pendingLogReset != nil }
 
     // MARK: Sending
 
@@ -121,7 +121,7 @@ final class SnapshotTransfers {
     /// Starts to install the offered snapshot. Fetches it, unless this node's own snapshot frees the offered entry.
     /// Called when Raft has accepted the offer.
     func receive(_ offer: SnapshotOffer, from leader: NodeID) {
-        guard storage.pendingRestart == nil else {
+        guard storage.pendingLogReset == nil else {
             fatalError("offered \(offer.position) while the log is being begun anew")
         }
         let chain = download.offeredChainChecksum
@@ -230,7 +230,7 @@ final class SnapshotTransfers {
     private func adopt(
         _ state: ByteSlice, _ known: ConfigurationLog, of metadata: SnapshotMetadata, from leader: NodeID
     ) throws(DecodeError) {
-        guard !isReplacingLog, case .notNeeded = storage.restart else { return }
+        guard !isReplacingLog, case .notNeeded = storage.processRestart else { return }
         guard consensus.raft.isLogPrefix(of: leader.rawValue),
             metadata.index > max(storage.log.lastIndex, machine.appliedIndex),
             metadata.firstNeededIndex >= storage.log.firstIndex
@@ -257,30 +257,30 @@ final class SnapshotTransfers {
     private func restartLog(after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata) {
         let base = LogPoint(index: offer.position.index, term: offer.position.term, chain: chain)
         snapshots.onReceived(snapshot)
-        storage.pendingRestart = LogRestart(offer: offer, base: base, snapshot: snapshot)
-        restartLogIfPossible()
+        storage.pendingLogReset = LogReset(offer: offer, base: base, snapshot: snapshot)
+        resetLogIfPossible()
     }
 
     /// Begins a new log if there is a free file for it and no write is in progress. A snapshot that is being written
     /// must be finished first: it may have the same file name as the old snapshot, which is deleted now.
-    func restartLogIfPossible() {
-        guard let restart = storage.pendingRestart, storage.isIdle, !snapshots.isWriting,
-            let operations = storage.log.reset(to: restart.snapshot, base: restart.base)
+    func resetLogIfPossible() {
+        guard let reset = storage.pendingLogReset, storage.isIdle, !snapshots.isWriting,
+            let operations = storage.log.reset(to: reset.snapshot, base: reset.base)
         else { return }
-        storage.pendingRestart = nil
+        storage.pendingLogReset = nil
         appender.reportLoss()
         storage.cache.removeAll()
-        consensus.forgetConfigurations(after: restart.snapshot.index)
-        storage.submit(operations) { [unowned self] in logRestarted(restart.offer) }
+        consensus.forgetConfigurations(after: reset.snapshot.index)
+        storage.submit(operations) { [unowned self] in finishLogReset(reset.offer) }
     }
 
-    private func logRestarted(_ offer: SnapshotOffer) {
+    private func finishLogReset(_ offer: SnapshotOffer) {
         consensus.raft.onSnapshotInstalled(offer.position, membership: offer.membership)
         guard consensus.raft.lastPosition.index == storage.log.lastIndex else {
             fatalError("log begun anew after \(storage.log.last), Raft is at \(consensus.raft.description)")
         }
         // The old log's space is free now, so a spare file that has failed may fit.
         storage.log.retryMaintenance()
-        onLogRestarted()
+        onLogReset()
     }
 }

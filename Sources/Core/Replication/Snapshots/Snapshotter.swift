@@ -40,7 +40,7 @@ package final class Snapshotter {
 
     /// Whether a snapshot of the applied state can be written: it may cover only entries that are durable here.
     var canTake: Bool {
-        !consensus.raft.lacksState && !schedule.isWriting && storage.pendingRestart == nil
+        !consensus.raft.lacksState && !schedule.isWriting && storage.pendingLogReset == nil
             && machine.appliedIndex <= consensus.raft.flushedIndex
             && storage.log.chain(at: machine.appliedIndex) != nil
     }
@@ -54,7 +54,7 @@ package final class Snapshotter {
     /// newest state to be durable could take forever on a slow disk, while records keep arriving.
     private func takeWhenFlushed() {
         guard machine.appliedIndex > consensus.raft.flushedIndex, !consensus.raft.lacksState, !schedule.isWriting,
-            storage.pendingRestart == nil
+            storage.pendingLogReset == nil
         else {
             schedule.ahead = nil
             return

@@ -176,7 +176,7 @@ package final class AMQPGateway: Gateway {
     /// clients, whose large messages are waiting for memory.
     private func closeLargestConnections() {
         let largest = sessions.filter { $0.heldBytes > 0 }.sorted { $0.heldBytes > $1.heldBytes }
-        replica.ledger.reclaim(.amqpMemory, from: largest, owner: \.link.client.principal) { session in
+        replica.quotas.reclaim(.amqpMemory, from: largest, owner: \.link.client.principal) { session in
             let quota = session.link.quotaUsage.quota(of: .amqpMemory)
             session.fail(
                 AMQPError(

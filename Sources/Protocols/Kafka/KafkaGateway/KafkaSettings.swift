@@ -19,7 +19,7 @@ package struct KafkaSettings: Sendable {
     /// Maximum size of a response that lists or describes, in bytes.
     package var maximumResponseBytes = 64 << 20
     /// Maximum size of a response that lists groups, transactions or resources, in bytes. Clients cannot ask for less,
-    /// so it has room for all that the ledger allows.
+    /// so it has room for all that the quota table allows.
     package var maximumListBytes = 128 << 20
     /// Maximum number of partitions in all fetch sessions of the node. Each takes about 300 bytes.
     package var maximumSessionPartitions = 200_000

@@ -21,7 +21,7 @@ package final class RocketMQGateway: Gateway {
     /// Whether the node is about to stop.
     private(set) var isStopping = false
     /// Memory that `Responder.holding` has counted for all sessions, in bytes.
-    var heldBytes: Int { hub.replica.ledger.localTotal(of: .pendingRequests) }
+    var heldBytes: Int { hub.replica.quotas.localTotal(of: .pendingRequests) }
     private var openedSessions: UInt64 = 0
 
     /// Messages that were stored for this node's producers, and messages that its consumers have pulled.

@@ -52,13 +52,13 @@ struct ClientLimits {
     }
 
     private func closeSlowReaders(_ hub: GatewayHub, now: Instant) {
-        let ledger = hub.replica.ledger
-        let limit = hub.replica.ledger.limits[.unreadResponses]
+        let quotas = hub.replica.quotas
+        let limit = hub.replica.quotas.limits[.unreadResponses]
         // No user is above its quota while half of the limit is free.
-        guard ledger.localTotal(of: .unreadResponses) > limit / 2 else { return }
+        guard quotas.localTotal(of: .unreadResponses) > limit / 2 else { return }
         let behind = hub.clients { now - ($0.activity.behindSince ?? now) >= Self.interval }
             .sorted { $0.unreadBytes > $1.unreadBytes }
-        ledger.reclaim(.unreadResponses, from: behind, owner: \.client.principal) { link in
+        quotas.reclaim(.unreadResponses, from: behind, owner: \.client.principal) { link in
             hub.metrics.closedUnread += 1
             link.abort(
                 reason: "the client has not read \(link.unreadBytes) bytes, and its user has exceeded its quota of "

@@ -93,7 +93,7 @@ package final class ClientLink {
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
-        quotaUsage = hub.replica.ledger.quotaUsage(of: client.principal)
+        quotaUsage = hub.replica.quotas.quotaUsage(of: client.principal)
     }
 
     package var replica: Replica { hub.node.replica }
@@ -129,7 +129,7 @@ package final class ClientLink {
             principal: .user(user), host: client.host, listener: client.listener, credential: credential)
         permissions = makePermissions()
         chargeAll(sign: -1)
-        quotaUsage = replica.ledger.quotaUsage(of: client.principal)
+        quotaUsage = replica.quotas.quotaUsage(of: client.principal)
         chargeAll(sign: 1)
         rateUsage = RateQuotaUsage()
         connection?.loginSucceeded()

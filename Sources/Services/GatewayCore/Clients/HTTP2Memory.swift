@@ -50,7 +50,7 @@ package final class HTTP2Memory {
         guard let usage else { return reclaimBeforeLogin() }
         guard usage.room(for: .grpcRequests) < 0 else { return }
         let holders = oldestFirst { $0.usage != nil }
-        link.replica.ledger.reclaim(.grpcRequests, from: holders, owner: \.link.client.principal) {
+        link.replica.quotas.reclaim(.grpcRequests, from: holders, owner: \.link.client.principal) {
             refuse($0, "the user's incomplete requests exceed \($0.link.quotaUsage.quota(of: .grpcRequests)) bytes")
         }
     }

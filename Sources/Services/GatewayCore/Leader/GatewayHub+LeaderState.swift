@@ -23,7 +23,7 @@ extension GatewayHub {
         do { _ = try proposer.rules?.reviewed(command, for: permissions) } catch { return .refused(error) }
         // A preview may copy the table that the command changes.
         scans.charge(4 * Steps.command + broker.reach(of: command))
-        let refusal = replica.ledger.refusal(of: command, by: permissions.client.principal)
+        let refusal = replica.quotas.refusal(of: command, by: permissions.client.principal)
         return refusal.map { .refused($0) } ?? broker.preview(command)
     }
 }

@@ -13,7 +13,7 @@ extension LeaderProxy {
         by owner: Principal? = nil, deadline: Instant, completion: @escaping (OperationError?) -> Void
     ) {
         let request = CreateTopicCall(name: name, partitions: Int64(partitions), configs: configs, owner: owner)
-        let usage = permissions.quotaUsage ?? owner.map(replica.ledger.quotaUsage)
+        let usage = permissions.quotaUsage ?? owner.map(replica.quotas.quotaUsage)
         call(IdentifiedCall(request, of: permissions.client), for: usage, deadline: deadline) { [unowned self] in
             whenApplied($0, deadline: deadline, completion)
         }

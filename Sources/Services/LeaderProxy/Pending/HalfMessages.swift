@@ -93,11 +93,11 @@ package final class HalfMessages: ProxyObserver {
     /// the name is too long or its owner has too many groups on this node.
     @discardableResult package func addProducer(group: ProducerGroup) -> Bool {
         if producers[group] == nil {
-            let ledger = replica.ledger
-            guard ledger.refusal(1, of: .producerGroups, for: group.owner) == nil,
+            let quotas = replica.quotas
+            guard quotas.refusal(1, of: .producerGroups, for: group.owner) == nil,
                 group.name.count <= Self.maximumNameBytes
             else { return false }
-            ledger.add(1, of: .producerGroups, for: group.owner)
+            quotas.add(1, of: .producerGroups, for: group.owner)
             isReportDue = true
         }
         producers[group, default: 0] += 1
@@ -109,7 +109,7 @@ package final class HalfMessages: ProxyObserver {
         guard let count = producers[group] else { return }
         producers[group] = count > 1 ? count - 1 : nil
         guard count == 1 else { return }
-        replica.ledger.add(-1, of: .producerGroups, for: group.owner)
+        replica.quotas.add(-1, of: .producerGroups, for: group.owner)
         isReportDue = true
     }
 
@@ -168,7 +168,7 @@ package final class HalfMessages: ProxyObserver {
         }
         proxy.serve(ProducerGroupsCall.self) { [unowned self] call, caller, respond in
             reports.removeAll { $0.caller === caller }
-            reports.append((caller, Set(call.groups.prefix(replica.ledger.limits[.producerGroups]))))
+            reports.append((caller, Set(call.groups.prefix(replica.quotas.limits[.producerGroups]))))
             respond(.success(EmptyResponse()))
         }
         proxy.serve(UndeliveredCheckCall.self) { [unowned self] call, caller, respond in

@@ -38,7 +38,7 @@ package final class SubscriptionOperations {
         do throws(BrokerError) {
             guard request.group == grant.group.name else { throw .notAllowed(.group) }
             if let error = grant.refusal(onTopic: topic) { throw error }
-            memory = try replica.ledger.reserve(bytes, of: .takeMemory, for: user)
+            memory = try replica.quotas.reserve(bytes, of: .takeMemory, for: user)
         } catch {
             return completion(.failure(.refused(error)))
         }

@@ -277,13 +277,13 @@ package final class SessionServer {
     }
 
     func chargeRoutes(_ bytes: Int, to client: ClientIdentity) throws(QueueError) {
-        guard node.replica.ledger.refusal(bytes, of: .transactionRoutes, for: client.principal) == nil else {
+        guard node.replica.quotas.refusal(bytes, of: .transactionRoutes, for: client.principal) == nil else {
             throw .outOfMemory(.transactions, user: ByteString(client.user))
         }
-        node.replica.ledger.add(bytes, of: .transactionRoutes, for: client.principal)
+        node.replica.quotas.add(bytes, of: .transactionRoutes, for: client.principal)
     }
 
     func releaseRoutes(_ bytes: Int, of client: ClientIdentity) {
-        node.replica.ledger.add(-bytes, of: .transactionRoutes, for: client.principal)
+        node.replica.quotas.add(-bytes, of: .transactionRoutes, for: client.principal)
     }
 }

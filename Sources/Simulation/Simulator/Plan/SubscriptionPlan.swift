@@ -100,6 +100,6 @@ struct SubscriptionPlan: Sendable {
 
     func configure(_ replica: Replica) {
         replica.queueEnvironment.subscriptionLimits.unsettledOfPartition = unsettled.partition
-        replica.ledger.limits[.unsettled] = unsettled.total
+        replica.quotas.limits[.unsettled] = unsettled.total
     }
 }

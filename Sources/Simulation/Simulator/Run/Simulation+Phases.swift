@@ -167,7 +167,7 @@ extension Simulation {
         }
         compareMembers()
         for broker in members.compactMap({ $0.node?.replica.broker }) {
-            if let wrong = LedgerCheck.recount(broker) { fail("I18: \(wrong)") }
+            if let wrong = QuotaCheck.recount(broker) { fail("I18: \(wrong)") }
         }
         if violation == nil { checkDisks(of: members) }
     }

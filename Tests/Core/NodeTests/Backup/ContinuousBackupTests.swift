@@ -213,7 +213,7 @@ import Testing
     @Test(.slow) func aFullQuotaEndsNoHoldAndTheHoldShrinksNoQuota() throws {
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
         let mark = try rig.timeline().mark
-        for replica in rig.replicas { replica.ledger.limits.areRulesEnforced = true }
+        for replica in rig.replicas { replica.quotas.limits.areRulesEnforced = true }
         rig.bucket.faults.outage = .unreachable
         // This record keeps the deleted ones after it on the disk, until it moves.
         try Writer(rig.cluster, topic: "pinned").produce(["p"])

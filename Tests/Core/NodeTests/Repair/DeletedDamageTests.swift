@@ -252,11 +252,11 @@ import Testing
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         try leaveBehind(member, &scene, 1)
         let replica = try #require(member.node?.replica)
-        for _ in 0..<10_000 where !replica.storage.restart.isInProgress {
+        for _ in 0..<10_000 where !replica.storage.processRestart.isInProgress {
             cluster.tick()
-            while !replica.storage.restart.isInProgress, cluster.step() {}
+            while !replica.storage.processRestart.isInProgress, cluster.step() {}
         }
-        try #require(replica.storage.restart.isInProgress && member.fault == nil)
+        try #require(replica.storage.processRestart.isInProgress && member.fault == nil)
         let applied = replica.appliedIndex
         replica.replication.applier.applyCommitted()
         #expect(replica.appliedIndex == applied && replica.raft.commitIndex > applied)

@@ -8,7 +8,7 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
-/// Real requests fill each resource of the ledger. A new resource needs its case in `Tenant.take`.
+/// Real requests fill each resource of the quota table. A new resource needs its case in `Tenant.take`.
 struct MemoryQuotaTests {
     private struct Setup {
         let cluster: RocketMQCluster
@@ -62,11 +62,11 @@ struct MemoryQuotaTests {
 
     @Test func aQuotaCountsAsUsedUpNearItsEnd() throws {
         let (setup, _, _) = try setUp(.topics)
-        let (tenant, ledger) = (Tenant("eve", in: setup.cluster), try setup.cluster.hub.replica.ledger)
+        let (tenant, quotas) = (Tenant("eve", in: setup.cluster), try setup.cluster.hub.replica.quotas)
         for _ in 0..<7 { try tenant.take(.topics, locator: setup.locator) }
-        #expect(!ledger.isQuotaUsedUp(of: .topics))
+        #expect(!quotas.isQuotaUsedUp(of: .topics))
         try tenant.take(.topics, locator: setup.locator)
-        #expect(Resource.allCases.filter(ledger.isQuotaUsedUp) == [.topics])
+        #expect(Resource.allCases.filter(quotas.isQuotaUsedUp) == [.topics])
     }
 
     @Test(.slow) func queuesAndTopicsShareTheRoomInMetadata() throws {

@@ -69,7 +69,7 @@ struct RewindTests {
             try cluster.apply(.access(.remove([binding])))
             return { try cluster.allow("ann", .read, .group, "g") }
         case .noMemory:
-            let memory = gateway.hub.replica.ledger.charge(1 << 30, of: .pendingRequests, for: .cluster)
+            let memory = gateway.hub.replica.quotas.charge(1 << 30, of: .pendingRequests, for: .cluster)
             return { memory.release() }
         }
     }

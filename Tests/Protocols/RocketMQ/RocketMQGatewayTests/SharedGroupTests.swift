@@ -200,15 +200,15 @@ struct SharedGroupTests {
     @Test(.slow) func anAddedPartitionWaitsForRoomInTheSubscribersQuota() throws {
         try subscribe("t", by: .user("ann"))
         try take("t", by: "ann")
-        let ledger = try cluster.hub.replica.ledger
-        ledger.limits[.subscribedPartitions] = 4
+        let quotas = try cluster.hub.replica.quotas
+        quotas.limits[.subscribedPartitions] = 4
         try cluster.apply(.topics(.addPartitions(topic: try cluster.key().topic, total: 3)))
         try cluster.append(kafka: .batch(["late"]), to: "t", 2)
-        #expect(try take("t", by: "ann").isEmpty && ledger.usage(of: .subscribedPartitions).total == 2)
-        ledger.limits[.subscribedPartitions] = 6
+        #expect(try take("t", by: "ann").isEmpty && quotas.usage(of: .subscribedPartitions).total == 2)
+        quotas.limits[.subscribedPartitions] = 6
         cluster.run(milliseconds: 300)
         #expect(try take("t", by: "ann").map(\.key.partition) == [2])
         cluster.run(milliseconds: 300)
-        #expect(ledger.usage(of: .subscribedPartitions)[.user("ann")] == 3)
+        #expect(quotas.usage(of: .subscribedPartitions)[.user("ann")] == 3)
     }
 }

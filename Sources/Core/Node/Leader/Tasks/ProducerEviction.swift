@@ -56,7 +56,7 @@ struct ProducerEviction {
 
     /// Owners that have more than three quarters of their quota. The nodes' own producers are never evicted.
     private static func ownersNearQuota(_ replica: Replica) -> [Principal] {
-        let limits = replica.ledger.limits
+        let limits = replica.quotas.limits
         // Such an owner leaves less than two thirds of the limit free. This check needs no walk over the owners.
         guard replica.broker.use(of: .producerStates, by: .cluster).total > limits[.producerStates] / 3 else {
             return []

@@ -46,7 +46,7 @@ extension ClassicGroup {
         let names = 2 * (client.id.count + (request.groupInstanceId?.count ?? 0)) + request.protocolType.count
         let surcharge = GroupListSize.surcharge(length: name.count + request.protocolType.count)
         let bytes = memoryBytes(of: request.protocols, names: names) + surcharge
-        return try ledger.reserve(bytes, of: .groupMembers, for: user, replacing: old)
+        return try quotas.reserve(bytes, of: .groupMembers, for: user, replacing: old)
     }
 
     /// Whether the sender offers a protocol that all other members support.

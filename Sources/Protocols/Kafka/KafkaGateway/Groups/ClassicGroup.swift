@@ -26,7 +26,7 @@ final class ClassicGroup {
 
     let name: ByteString
     let settings: GroupSettings
-    let ledger: Ledger
+    let quotas: QuotaTable
     var user = Principal.anonymous
     /// Writes a generation to the log. Calls back with true when it is committed, with false if that is not certain.
     let store: (GroupGeneration, @escaping (Bool) -> Void) -> Void
@@ -61,12 +61,12 @@ final class ClassicGroup {
     }
 
     init(
-        stored: GroupGeneration, now: Instant, settings: GroupSettings, _ ledger: Ledger,
+        stored: GroupGeneration, now: Instant, settings: GroupSettings, _ quotas: QuotaTable,
         makeSuffix: @escaping () -> ByteString, store: @escaping (GroupGeneration, @escaping (Bool) -> Void) -> Void
     ) {
         name = stored.group
         self.settings = settings
-        self.ledger = ledger
+        self.quotas = quotas
         self.makeSuffix = makeSuffix
         self.store = store
         generation = stored.number
@@ -86,7 +86,7 @@ final class ClassicGroup {
     func chargeStoredMembers() {
         for member in members {
             let names = member.id.count + member.clientID.count + (member.instance?.count ?? 0)
-            member.memory = ledger.charge(memoryBytes(of: member.protocols, names: names), of: .groupMembers, for: user)
+            member.memory = quotas.charge(memoryBytes(of: member.protocols, names: names), of: .groupMembers, for: user)
         }
     }
 

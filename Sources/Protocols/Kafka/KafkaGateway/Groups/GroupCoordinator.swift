@@ -139,7 +139,7 @@ final class GroupCoordinator {
 
     @discardableResult private func load(_ stored: GroupGeneration) -> ClassicGroup {
         let group = ClassicGroup(
-            stored: stored, now: now, settings: settings, gateway.replica.ledger,
+            stored: stored, now: now, settings: settings, gateway.replica.quotas,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] generation, completion in store(generation, completion) })
         group.user = user(of: stored.group)

@@ -79,10 +79,10 @@ final class TopicMatches {
 
     /// Charges the pattern and its topics to the user. Returns false if they have no room.
     @discardableResult private func reserve(topics count: Int) -> Bool {
-        let ledger = catalog.gateway.hub.replica.ledger
+        let quotas = catalog.gateway.hub.replica.quotas
         let bytes = Self.baseBytes + count * Self.topicBytes
         do {
-            memory = try ledger.reserve(
+            memory = try quotas.reserve(
                 bytes, of: .patternMatches, for: permissions.client.principal, replacing: memory)
             return true
         } catch {

@@ -146,7 +146,7 @@ extension KafkaSession {
             rack: request.rackId ?? old?.rack, topics: topics)
         member.epoch = old?.epoch ?? 0
         let limit = gateway.settings.groups.maximumMembers
-        try gateway.coordinator.shareGroups.add(member, of: link.client.principal, limit: limit, replica.ledger)
+        try gateway.coordinator.shareGroups.add(member, of: link.client.principal, limit: limit, replica.quotas)
         return member
     }
 }

@@ -59,12 +59,12 @@ struct ShareGroups {
     func members(of group: ByteString) -> [ShareMember] { groups[group]?.values.sorted { $0.id < $1.id } ?? [] }
 
     /// Adds a member, in place of one with the same id.
-    mutating func add(_ new: ShareMember, of user: Principal, limit: Int, _ ledger: Ledger) throws(ApiError) {
+    mutating func add(_ new: ShareMember, of user: Principal, limit: Int, _ quotas: QuotaTable) throws(ApiError) {
         remove(new.id, from: new.group)
         guard memberCount(of: new.group) < limit else {
             throw ApiError(.groupMaxSizeReached, "the group has \(limit) members, which is the limit")
         }
-        do { new.memory = try ledger.reserve(new.size, of: .groupMembers, for: user) } catch {
+        do { new.memory = try quotas.reserve(new.size, of: .groupMembers, for: user) } catch {
             throw ApiError(.groupMaxSizeReached, error.description)
         }
         groups[new.group, default: [:]][new.id] = new

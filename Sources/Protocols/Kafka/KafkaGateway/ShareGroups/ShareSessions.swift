@@ -116,7 +116,7 @@ final class ShareSessions {
         partitionCount += session.partitionCount - before
         let count = session.partitionCount
         let limit = Self.maximumPartitionsOfSession
-        let ledger = gateway.replica.ledger
+        let quotas = gateway.replica.quotas
         guard count <= limit, session.topics.count <= ShareMember.maximumTopics else {
             close(session)
             throw ApiError(
@@ -126,9 +126,9 @@ final class ShareSessions {
         guard count != before else { return }
         do {
             session.reservation =
-                count <= Self.guaranteedPartitions && !ledger.limits.hasQuota(user)
-                ? ledger.charge(count, of: .shareSessions, for: user)
-                : try ledger.reserve(count, of: .shareSessions, for: user, replacing: session.reservation)
+                count <= Self.guaranteedPartitions && !quotas.limits.hasQuota(user)
+                ? quotas.charge(count, of: .shareSessions, for: user)
+                : try quotas.reserve(count, of: .shareSessions, for: user, replacing: session.reservation)
         } catch {
             close(session)
             throw ApiError(.shareSessionLimitReached, error.description)

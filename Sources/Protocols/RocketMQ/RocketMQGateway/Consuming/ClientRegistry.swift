@@ -210,11 +210,11 @@ final class ClientRegistry {
     private func reserve(_ size: Int, for user: Principal, replacing old: Reservation?) throws(RocketMQError)
         -> Reservation
     {
-        let ledger = replica.ledger
-        if size <= Self.guaranteedBytes, !ledger.limits.hasQuota(user) {
-            return ledger.charge(size, of: .heartbeats, for: user)
+        let quotas = replica.quotas
+        if size <= Self.guaranteedBytes, !quotas.limits.hasQuota(user) {
+            return quotas.charge(size, of: .heartbeats, for: user)
         }
-        do { return try ledger.reserve(size, of: .heartbeats, for: user, replacing: old) } catch {
+        do { return try quotas.reserve(size, of: .heartbeats, for: user, replacing: old) } catch {
             throw RocketMQError(.refused(error))
         }
     }

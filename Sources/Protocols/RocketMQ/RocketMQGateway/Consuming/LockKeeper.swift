@@ -59,7 +59,7 @@ final class LockKeeper {
     private let settings: ConsumerSettings
     private let members: MemberDirectory
     /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
-    /// The ledger counts them.
+    /// The quota table counts them.
     private var leases: [Key: Lease] = [:]
     /// End of the locks that were not renewed in this term.
     private var inheritedEnd = Instant.zero
@@ -112,7 +112,7 @@ final class LockKeeper {
                 // Locks from earlier terms have no known owner, and count only in the total.
                 var inherited = Tally<Principal>()
                 inherited.add(max(nodePermissions.view.lockCount + taken.count - leases.count, 0), to: .cluster)
-                if let error = replica.ledger.refusal(1, of: .locks, for: owner, besides: inherited) {
+                if let error = replica.quotas.refusal(1, of: .locks, for: owner, besides: inherited) {
                     refusal = error
                     continue
                 }
@@ -155,8 +155,8 @@ final class LockKeeper {
     }
 
     private func set(_ lease: Lease?, _ key: Key) {
-        if let old = leases[key] { replica.ledger.add(-1, of: .locks, for: old.owner) }
-        if let lease { replica.ledger.add(1, of: .locks, for: lease.owner) }
+        if let old = leases[key] { replica.quotas.add(-1, of: .locks, for: old.owner) }
+        if let lease { replica.quotas.add(1, of: .locks, for: lease.owner) }
         leases[key] = lease
     }
 
@@ -179,7 +179,7 @@ final class LockKeeper {
         leases = [:]
         inheritedEnd = clock.now + settings.lockLifetime
         unswept = 0
-        replica.ledger.clear(.locks)
+        replica.quotas.clear(.locks)
     }
 
     /// Removes expired locks from the log, so that clients which have died do not use up the limit.

@@ -83,7 +83,7 @@ final class OffsetCommitter {
         settings = gateway.settings.consumers
     }
 
-    private var ledger: Ledger { replica.ledger }
+    private var quotas: QuotaTable { replica.quotas }
 
     /// Takes an offset. One that a client commits by its own request goes at once, and may decrease the group's offset.
     /// `delay` is the request's `ClientLink.delay`. Returns false if too many offsets wait.
@@ -96,11 +96,11 @@ final class OffsetCommitter {
         let earlier = groups[Key(group: name, user: user)]?.open.offsets[key]?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
-            guard ledger.refusal(1, of: .pendingOffsets, for: user) == nil else {
+            guard quotas.refusal(1, of: .pendingOffsets, for: user) == nil else {
                 gateway.metrics.droppedOffsets += 1
                 return false
             }
-            ledger.add(1, of: .pendingOffsets, for: user)
+            quotas.add(1, of: .pendingOffsets, for: user)
         }
         let group = group(named: name, of: user)
         group.open.offsets[key] = Offset(
@@ -120,8 +120,8 @@ final class OffsetCommitter {
         else {
             return completion(nil)
         }
-        if let error = ledger.refusal(1, of: .offsetWaiters, for: user) { return completion(.refused(error)) }
-        ledger.add(1, of: .offsetWaiters, for: user)
+        if let error = quotas.refusal(1, of: .offsetWaiters, for: user) { return completion(.refused(error)) }
+        quotas.add(1, of: .offsetWaiters, for: user)
         if group.open.offsets.isEmpty {
             group.sealed?.waiters.append(Waiter(topic: topic, completion: completion))
         } else {
@@ -234,8 +234,8 @@ final class OffsetCommitter {
 
     private func finish(_ group: Group, stored: Int, _ error: OperationError?) {
         guard let batch = group.sealed.take() else { return }
-        ledger.add(-batch.offsets.count, of: .pendingOffsets, for: group.key.user)
-        ledger.add(-batch.waiters.count, of: .offsetWaiters, for: group.key.user)
+        quotas.add(-batch.offsets.count, of: .pendingOffsets, for: group.key.user)
+        quotas.add(-batch.waiters.count, of: .offsetWaiters, for: group.key.user)
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
         removeIfIdle(group)
         for waiter in batch.waiters {
@@ -255,7 +255,7 @@ final class OffsetCommitter {
             let waiters = sealed.waiters + group.open.waiters
             sealed.waiters = []
             group.open.waiters = []
-            ledger.add(-waiters.count, of: .offsetWaiters, for: group.key.user)
+            quotas.add(-waiters.count, of: .offsetWaiters, for: group.key.user)
             for waiter in waiters { waiter.completion(.timedOut) }
         }
     }

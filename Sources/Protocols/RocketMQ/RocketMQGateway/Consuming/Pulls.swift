@@ -48,7 +48,7 @@ final class Pulls {
         let key = try topic.readableKey(header.partition, in: grant.topic.shape)
         let pull = Pull(self, request.responder, header, topic, key, grant, try Self.ownFilter(of: header))
         _ = try pull.filter()
-        let ledger = gateway.hub.replica.ledger
+        let quotas = gateway.hub.replica.quotas
         let user = request.permissions.client.principal
         let readers = Rewinds.key(key, group: group, of: request)
         if let readers { rewinds.onPull(header, readers, grant, by: session) }
@@ -57,8 +57,8 @@ final class Pulls {
         {
             offsets.commit(header.commitOffset, of: key, with: grant, isExplicit: false, delay: session.link.delay)
         }
-        guard ledger.refusal(pull.weight, of: .pulls, for: user) == nil,
-            session.pulling.weights.total + pull.weight <= ledger.limits[.pulls] / 10
+        guard quotas.refusal(pull.weight, of: .pulls, for: user) == nil,
+            session.pulling.weights.total + pull.weight <= quotas.limits[.pulls] / 10
         else { throw .unavailable("too many pulls are waiting on this node") }
         count(pull.weight, for: user, in: session)
         session.pulling.hasPulled = true
@@ -98,10 +98,10 @@ final class Pulls {
     }
 
     /// Sum of `Pull.weight` over all sessions.
-    var weight: Int { gateway.hub.replica.ledger.use(of: .pulls, by: .cluster).total }
+    var weight: Int { gateway.hub.replica.quotas.use(of: .pulls, by: .cluster).total }
 
     fileprivate func count(_ weight: Int, for user: Principal, in session: RocketMQSession) {
-        gateway.hub.replica.ledger.add(weight, of: .pulls, for: user)
+        gateway.hub.replica.quotas.add(weight, of: .pulls, for: user)
         session.pulling.weights.add(weight, to: user)
     }
 }

@@ -237,7 +237,7 @@ final class Rewinds {
         if session.link.isClosed { return }
         if keys[session.number]?.contains(key) != true {
             let own = keys[session.number]?.count ?? 0
-            let limit = replica.ledger.limits[.pulls]
+            let limit = replica.quotas.limits[.pulls]
             if own >= limit / 10 || count >= limit && own >= Self.guaranteedPartitions { forget(session) }
             keys[session.number, default: []].insert(key)
             count += 1

@@ -80,7 +80,7 @@ final class SendBacks {
         let responder: Responder
         do throws(RocketMQError) {
             try request.require(.read, group: group)
-            if let error = replica.ledger.refusal(1, of: .sendBacks, for: user) {
+            if let error = replica.quotas.refusal(1, of: .sendBacks, for: user) {
                 throw RocketMQError(.refused(error))
             }
             responder = try request.responder.holding(Self.requestBytes)
@@ -91,7 +91,7 @@ final class SendBacks {
         count += 1
         let sendBack = SendBack(header, locator, responder, release: committer.hold(group: group, of: user))
         sendBack.readers = readers
-        sendBack.reservation = replica.ledger.charge(1, of: .sendBacks, for: user)
+        sendBack.reservation = replica.quotas.charge(1, of: .sendBacks, for: user)
         begin(sendBack)
     }
 

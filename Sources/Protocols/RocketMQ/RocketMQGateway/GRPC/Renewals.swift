@@ -48,11 +48,11 @@ final class Renewals {
 
     /// Clients keep 1,024 messages by default.
     func hasRoom(for call: GRPCCall) -> Bool {
-        let ledger = replica.ledger
+        let quotas = replica.quotas
         let user = call.responder.permissions.client.principal
-        let isCrowded = count >= Self.crowdedCount && !ledger.limits.hasQuota(user)
+        let isCrowded = count >= Self.crowdedCount && !quotas.limits.hasQuota(user)
         return call.session.renewalCount < (isCrowded ? 32 : 32_768)
-            && ledger.refusal(1, of: .renewals, for: user) == nil
+            && quotas.refusal(1, of: .renewals, for: user) == nil
     }
 
     /// Adds the messages of one token, or replaces them.
@@ -63,7 +63,7 @@ final class Renewals {
         let new = Delivery(
             session: session, stream: call.stream, grant: grant, topic: topic,
             end: clock.now + settings.maximumRenewalAge,
-            charge: replica.ledger.charge(receipts.count, of: .renewals, for: grant.permissions.client.principal),
+            charge: replica.quotas.charge(receipts.count, of: .renewals, for: grant.permissions.client.principal),
             receipts: Set(receipts), due: clock.now + settings.renewalInterval)
         deliveries[token] = new
         session.renewedTokens[call.stream] = token

@@ -12,7 +12,7 @@ final class ProducerRegistry {
     static let maximumGroupsPerSession = 1000
     /// Number of pairs of group and connection from which only a connection's first group is added.
     private static let maximumProducers = 100_000
-    /// Number of groups from which a connection can add few new ones. The ledger allows twice as many.
+    /// Number of groups from which a connection can add few new ones. The quota table allows twice as many.
     private static let crowdedGroups = 10_000
     /// Number of groups that a connection can still have then.
     private static let guaranteedGroups = 4

@@ -61,7 +61,7 @@ final class Tenants {
     func begin() {
         addRules()
         producerIntruder.begin()
-        checkLedger()
+        checkQuotas()
     }
 
     /// Proposes the rules until a leader has applied them.
@@ -75,21 +75,21 @@ final class Tenants {
     }
 
     /// Checks one random node now, and another one soon.
-    private func checkLedger() {
-        simulation.after(random.between(100_000...900_000)) { [unowned self] in checkLedger() }
+    private func checkQuotas() {
+        simulation.after(random.between(100_000...900_000)) { [unowned self] in checkQuotas() }
         let machine = random.pick(simulation.machines)
-        guard let broker = machine.node?.replica.broker, let limits = machine.node?.replica.ledger.limits else {
+        guard let broker = machine.node?.replica.broker, let limits = machine.node?.replica.quotas.limits else {
             return
         }
         if machine.node?.replica.brokerMetrics.evictedTransactionalIDs != 0 {
             simulation.coverage[.transactionEvicted] += 1
         }
         for (resource, piece) in Self.pieces {
-            let wrong = LedgerCheck.quotas(
+            let wrong = QuotaCheck.quotas(
                 of: resource, broker.usage(of: resource), limits, intruder: .user(Self.intruder),
                 others: Self.ordinaryUsers, piece: piece)
             workload.check(wrong.map { "U2: \($0)" }, by: "node \(machine.id)")
         }
-        workload.check(LedgerCheck.recount(broker).map { "U3: \($0)" }, by: "node \(machine.id)")
+        workload.check(QuotaCheck.recount(broker).map { "U3: \($0)" }, by: "node \(machine.id)")
     }
 }

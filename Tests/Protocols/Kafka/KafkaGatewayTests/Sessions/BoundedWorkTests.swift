@@ -125,10 +125,10 @@ struct BoundedWorkTests {
         let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
         try cluster.connect().create("t")
         let (hub, type) = (cluster.gateways[0].hub, ByteString(String(repeating: "p", count: typeLength)))
-        let (ledger, topic) = (hub.replica.ledger, try #require(hub.broker.topicNumber(named: "t")))
+        let (quotas, topic) = (hub.replica.quotas, try #require(hub.broker.topicNumber(named: "t")))
         func name(_ letter: String) -> ByteString { ByteString(String(repeating: letter, count: length)) }
         func listed(_ charge: Int, of resource: Resource, row: Int) -> Int {
-            ledger.limits[resource] / charge * (length + row + 32)
+            quotas.limits[resource] / charge * (length + row + 32)
         }
         func listed(_ command: Command, _ resource: Resource, row: Int = 0) -> Int {
             let claim = hub.broker.claims(of: command, by: .anonymous).first { $0.resource == resource }
@@ -151,7 +151,7 @@ struct BoundedWorkTests {
         #expect(try cluster.connect().call(join, as: JoinGroupResponse.self).errorCode == .memberIdRequired)
         let shared = ShareMember(group: name("d"), id: "m", client: .init(id: "", host: ""), rack: nil, topics: [])
         let members = max(
-            listed(ledger.localTotal(of: .groupMembers), of: .groupMembers, row: typeLength),
+            listed(quotas.localTotal(of: .groupMembers), of: .groupMembers, row: typeLength),
             listed(shared.size, of: .groupMembers, row: 0))
         let total = stored + members + listed(.subscriptions(start), .subscriptions)
         #expect(total < KafkaSettings().maximumListBytes)

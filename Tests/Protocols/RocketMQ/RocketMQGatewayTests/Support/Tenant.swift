@@ -39,7 +39,7 @@ final class Tenant {
     init(_ user: ByteString?, in cluster: RocketMQCluster) { (self.user, self.cluster) = (user, cluster) }
 
     func use(of resource: Resource) throws -> ResourceUse {
-        try cluster.hub.replica.ledger.use(of: resource, by: user.map { .user($0) } ?? .anonymous)
+        try cluster.hub.replica.quotas.use(of: resource, by: user.map { .user($0) } ?? .anonymous)
     }
 
     /// Tries to take one more piece of a resource. The first partition of "t" has the message at `locator`.

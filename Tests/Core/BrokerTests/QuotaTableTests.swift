@@ -6,7 +6,7 @@ import Testing
 
 @testable import HoldfastBroker
 
-struct LedgerTests {
+struct QuotaTableTests {
     @Test func eachUserLeavesRoomForTheNext() {
         var (limits, usage) = (ResourceLimits(), Tally<Principal>())
         limits[.topics] = 64
@@ -30,7 +30,7 @@ struct LedgerTests {
         #expect(ResourceLimits()[.transactions] / Transaction.baseBytes(of: name) * (length + 40) < 64 << 20)
     }
 
-    @Test func aCountOutsideTheLedgerWarnsBeforeItsLimit() throws {
+    @Test func aCountOutsideTheQuotaTableWarnsBeforeItsLimit() throws {
         var leader = Leader()
         _ = try leader.createTopic()
         let counts = leader.broker.boundedCounts

@@ -1,10 +1,10 @@
 import HoldfastBroker
 
-/// Counts what each user has of each `Resource`, and refuses what exceeds a quota. A node has one ledger.
+/// Counts how much of each `Resource` each user holds, and refuses what exceeds the user's quota. A node has one table.
 ///
-/// The ledger adds two parts. The broker counts the replicated tables. This node counts its own tables, and the claims
-/// of the commands that it has proposed and not applied yet.
-package final class Ledger {
+/// A user's total has two parts. The broker counts what is replicated, such as topics. This node counts what only it
+/// holds, such as unread responses, and the commands that it has proposed but not applied yet.
+package final class QuotaTable {
     struct Entry {
         /// A weak reference would make each access slower.
         unowned let quotaUsage: QuotaUsage
@@ -61,7 +61,7 @@ package final class Ledger {
         }
     }
 
-    /// Error if `owner` may not add `amount`; otherwise nil. `planned` counts too, but is not in the ledger.
+    /// Error if `owner` may not add `amount`; otherwise nil. `planned` counts too, but is not in the quota table.
     package func refusal(
         _ amount: Int, of resource: Resource, for owner: Principal, besides planned: Tally<Principal> = Tally()
     ) -> BrokerError? {
@@ -148,19 +148,19 @@ package final class Reservation {
     fileprivate var amount: Int
     fileprivate let owner: Principal
     private let resource: Resource
-    private let ledger: Ledger
+    private let quotas: QuotaTable
 
-    fileprivate init(_ amount: Int, of resource: Resource, for owner: Principal, in ledger: Ledger) {
+    fileprivate init(_ amount: Int, of resource: Resource, for owner: Principal, in quotas: QuotaTable) {
         self.amount = amount
         self.resource = resource
         self.owner = owner
-        self.ledger = ledger
+        self.quotas = quotas
     }
 
     deinit { release() }
 
     package func release() {
-        ledger.add(-amount, of: resource, for: owner)
+        quotas.add(-amount, of: resource, for: owner)
         amount = 0
     }
 }

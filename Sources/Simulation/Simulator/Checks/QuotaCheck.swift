@@ -1,8 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Checks of the replicated part of the ledger. Each returns the violation, or nil.
-enum LedgerCheck {
+/// Checks of the replicated part of the quota table. Each returns the violation, or nil.
+enum QuotaCheck {
     /// Compares the running sums with a new count of the tables. A restored state makes that count.
     static func recount(_ broker: Broker) -> String? {
         var snapshot = ByteWriter()
@@ -15,7 +15,7 @@ enum LedgerCheck {
             let kept = broker.usage(of: resource)
             let counted = restored.usage(of: resource)
             if kept == counted { continue }
-            return "the ledger has \(kept.total) for \(resource), and the tables have \(counted.total)"
+            return "the quota table has \(kept.total) for \(resource), and the tables have \(counted.total)"
         }
         return nil
     }

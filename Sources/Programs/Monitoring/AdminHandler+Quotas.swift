@@ -5,18 +5,18 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastReports
 
-/// Reports of the `Ledger`.
+/// Reports of the `QuotaTable`.
 extension AdminHandler {
     /// Adds the use of each resource. The metrics name no user, because they may be open to everybody.
-    func addLedgerMetrics(to page: inout MetricsPage) {
-        let usages = Resource.allCases.map { (resource: $0, usage: replica.ledger.usage(of: $0)) }
+    func addQuotaMetrics(to page: inout MetricsPage) {
+        let usages = Resource.allCases.map { (resource: $0, usage: replica.quotas.usage(of: $0)) }
         func add(_ name: String, _ help: String, _ value: (Resource, Tally<Principal>) -> Int) {
             for (resource, usage) in usages {
                 page.gauge(name, help, value(resource, usage), labels: "resource=\"\(resource.definition.name)\"")
             }
         }
         add("holdfast_resource_limit", "limit of a resource") { resource, _ in
-            replica.ledger.limits[resource]
+            replica.quotas.limits[resource]
         }
         add("holdfast_resource_used", "usage of a resource by all users") { _, usage in usage.total }
         add("holdfast_resource_largest_use", "highest usage of a resource by one user") { _, usage in
@@ -48,7 +48,7 @@ extension AdminHandler {
     /// Whether a user has reached its quota of a table. Message ids and half messages have alarms of their own.
     private func hasAlarm(_ resource: Resource) -> Bool {
         resource != .deduplication && resource != .halfMessages
-            && (resource.definition.scope == .node || replica.isLeader) && replica.ledger.isQuotaUsedUp(of: resource)
+            && (resource.definition.scope == .node || replica.isLeader) && replica.quotas.isQuotaUsedUp(of: resource)
     }
 
     /// An alarm for each table in which a user has reached its quota. It names no user, because it needs fewer
@@ -91,10 +91,10 @@ extension AdminHandler {
     }
 
     package func listLocalLimits(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let limits = replica.ledger.limits
+        let limits = replica.quotas.limits
         let rows = Resource.allCases.map { resource -> Report<LimitFields> in
             let definition = resource.definition
-            let usage = replica.ledger.usage(of: resource)
+            let usage = replica.quotas.usage(of: resource)
             let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Report<UsageFields> in
                 let use = ResourceUse(total: usage.total, own: usage[owner])
                 // Message ids have no quota: the largest owner loses ids when the limit is reached.

@@ -13,7 +13,7 @@ package struct Claim: Sendable {
     }
 }
 
-/// The replicated part of the ledger. Each table counts its own contents, and counts them again when it is restored.
+/// Usage of the replicated tables, for `QuotaTable`. Each table counts its own contents, and again when it is restored.
 extension Broker {
     /// Amounts of a resource in the replicated state, by owner.
     package func usage(of resource: Resource) -> Tally<Principal> {
