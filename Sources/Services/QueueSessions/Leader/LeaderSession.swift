@@ -6,8 +6,9 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 
-/// The leader's side of a `QueueSession`. It carries out the operations in order, and reports their commit. It
-/// serves one attachment. When its node is unreachable, it only keeps the client's messages and consumers.
+/// The leader's side of a `QueueSession`. It carries out a client's publishes, acks and requests in order, and tells
+/// the client's node when they are committed. It serves one attachment. While that node is unreachable, it only keeps
+/// the client's unacked messages and consumers.
 final class LeaderSession {
     enum Progress {
         case idle
@@ -17,14 +18,23 @@ final class LeaderSession {
         case stalled
     }
 
+    /// Result of an attempt to take one message from a batch.
+    private enum Attempt {
+        case taken
+        /// The message stays in the batch until `serve` is called again.
+        case stalled
+        /// The message stays in the batch, because its queue is over a disk quota. The next attempt blocks the session.
+        case retry
+    }
+
     private struct Entry {
         var number: UInt64
         let channel: UInt64
         var operation: ChannelOperation
     }
 
-    /// A message whose id was last seen in an open Kafka transaction, and the end of its wait. It is a class, because
-    /// each test of a large optional struct copies it.
+    /// A message that may be a duplicate: an open Kafka transaction has a record with the same id. It waits for the
+    /// commit or abort until `deadline`. This is a class, because each test of a large optional struct copies it.
     private final class Undecided {
         let message: Publication
         let deadline: Instant
@@ -72,10 +82,7 @@ final class LeaderSession {
     private var awaitedQueue: UInt32?
     /// Message of the next operation, if it waits for a Kafka transaction.
     private var undecided: Undecided?
-    /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
-    private var refusesUndecidedUntil = Instant.zero
-    /// Time until which earlier waits shorten the next one. So many short waits take at most half of the time, too.
-    private var waitsCountUntil = Instant.zero
+    private var waitBudget = TransactionWaitBudget()
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
     /// The last message that the client has fetched, until it settles any.
@@ -86,7 +93,8 @@ final class LeaderSession {
     /// Whether the client waits for the next report. Other reports wait for a tick, so that acks share log entries.
     private var isReportUrgent = false
     private var isReportScheduled = false
-    /// Latest wait for copies, and the number of reports and responses that have not passed it yet.
+    /// The latest wait for `min.insync.replicas` nodes, and the number of reports and responses that it still holds
+    /// back.
     private var copying: (wait: CopyWait, count: Int)?
     private var credit = 0
     /// See `SessionCommand.maximumFetchedBytes`.
@@ -125,7 +133,7 @@ final class LeaderSession {
         return channel
     }
 
-    // MARK: Beginning and ending
+    // MARK: Starting and ending
 
     /// `copies` is the number of nodes that have the session's earlier operations, if one of them needs to know that.
     func restore(_ reported: [Attachment.Channel], _ state: SessionState, copies: Int, accessIndex: UInt64) {
@@ -235,7 +243,7 @@ final class LeaderSession {
                     if !isFromSpool { channel.markStaged(asResults: allowance.covers(channel.stagedBytes)) }
                     if awaitedQueue == nil { awaitedQueue = channel.awaitedQueue(isFromSpool: isFromSpool) }
                     if channel.hasStagedMessages,
-                        try mustWait(toStore: channel.stagedBytes, on: channel, mayUseReserve: !isFromSpool)
+                        try !requestWrite(of: channel.stagedBytes, on: channel, mayUseReserve: !isFromSpool)
                     {
                         return .stalled
                     }
@@ -243,8 +251,8 @@ final class LeaderSession {
                     if channel.awaitedQueue(isFromSpool: isFromSpool) != nil { return .stalled }
                     if isFromSpool, !channel.hasPendingLists { return .stalled }
                     if let message = channel.undecidedMessage() {
-                        if beginWait(for: message) { return .stalled }
-                        // A spool has confirmed its messages, so it is not refused. It outwaits only its own user.
+                        if startTransactionWait(for: message) { return .stalled }
+                        // A spool has confirmed its messages already. It waits on for its own user's transactions.
                         if isFromSpool, channel.undecidedMessage(awaiting: user) != nil { return .stalled }
                     }
                     allowance.onPublished(bytes: channel.stagedBytes)
@@ -275,7 +283,9 @@ final class LeaderSession {
 
     // MARK: Publishing
 
-    /// Publishes or stages the messages of a batch. `number` is that of the batch's first message.
+    /// Publishes the messages of a batch, or stages them for an AMQP transaction. `number` is the operation number of
+    /// the first message. If message 7 of 5...9 must wait, `batch` keeps 7...9, and `number` is 7. If it fails the
+    /// channel instead, 8 and 9 are discarded, and the next report covers them.
     private func take(_ batch: inout MessageBatch, from number: inout UInt64, on channel: LeaderChannel, isStaged: Bool)
         -> Progress
     {
@@ -284,54 +294,13 @@ final class LeaderSession {
         let mayLackQuota = !isStaged && publisher.replica.diskQuotas.isExceeded
         while batch.count > 0, !channel.hasFailed {
             if mustYield { return .outOfBudget }
-            let unread = batch
-            let size = batch.firstSize
-            let options = batch.firstOptions
-            let own = number
-            func advance() {
-                unreported = number
-                isReportUrgent = true
-                number += 1
-                if isStaged { channel.stagedBytes += size } else { allowance.onPublished(bytes: size) }
-            }
-            do throws(QueueError) {
-                if try mustWait(toStore: isStaged ? nil : size, on: channel) { return .stalled }
-                let message: RoutableMessage
-                do { message = try batch.next() } catch { throw .broker(.unreadableRecords) }
-                var publication: Publication
-                do throws(QueueError) {
-                    publication = try publisher.route(message, options)
-                } catch {
-                    if error.needsRoutingAgain, mayLackQuota || manager.mayLackDelayQueues || manager.isImporting {
-                        batch = unread
-                        return .stalled
-                    }
-                    advance()
-                    throw error
-                }
-                if mayLackQuota {
-                    publication.isResult = allowance.covers(size)
-                    if let queue = publisher.awaitedQueue(of: publication, isConfirmed: options.contains(.confirmed)) {
-                        batch = unread
-                        awaitedQueue = queue
-                        continue
-                    }
-                }
-                if !isStaged, manager.mayAwaitTransactions, manager.awaitsTransaction(publication) {
-                    if beginWait(for: publication) {
-                        batch = unread
-                        return .stalled
-                    }
-                    // Without a confirm, only the channel's end tells the publisher of the refusal.
-                    guard options.contains(.confirmed) else {
-                        batch = unread
-                        throw .broker(.originalInTransaction)
-                    }
-                }
-                advance()
-                try take(publication, options, number: own, on: channel, isStaged: isStaged)
+            let first = number
+            do {
+                let attempt = try takeFirst(
+                    &batch, &number, on: channel, isStaged: isStaged, mayLackQuota: mayLackQuota)
+                if attempt == .stalled { return .stalled }
             } catch {
-                fail(channel, at: own, error)
+                fail(channel, at: first, error)
             }
         }
         if batch.count > 0 {
@@ -339,6 +308,50 @@ final class LeaderSession {
             isReportUrgent = true
         }
         return .idle
+    }
+
+    /// Takes the first message of a batch, unless it must wait. Only `advance` changes `batch` and `number`.
+    private func takeFirst(
+        _ batch: inout MessageBatch, _ number: inout UInt64, on channel: LeaderChannel, isStaged: Bool,
+        mayLackQuota: Bool
+    ) throws(QueueError) -> Attempt {
+        let size = batch.firstSize
+        let options = batch.firstOptions
+        guard try requestWrite(of: isStaged ? nil : size, on: channel) else { return .stalled }
+        let own = number
+        var rest = batch
+        func advance() {
+            batch = rest
+            number += 1
+            unreported = own
+            isReportUrgent = true
+            if isStaged { channel.stagedBytes += size } else { allowance.onPublished(bytes: size) }
+        }
+        let message: RoutableMessage
+        do { message = try rest.next() } catch { throw .broker(.unreadableRecords) }
+        var publication: Publication
+        do { publication = try publisher.route(message, options) } catch {
+            if error.needsRoutingAgain, mayLackQuota || manager.mayLackDelayQueues || manager.isImporting {
+                return .stalled
+            }
+            advance()
+            throw error
+        }
+        if mayLackQuota {
+            publication.isResult = allowance.covers(size)
+            if let queue = publisher.awaitedQueue(of: publication, isConfirmed: options.contains(.confirmed)) {
+                awaitedQueue = queue
+                return .retry
+            }
+        }
+        if !isStaged, manager.mayAwaitTransactions, manager.awaitsTransaction(publication) {
+            if startTransactionWait(for: publication) { return .stalled }
+            // The message will be refused. Without a confirm, only closing the channel tells the publisher so.
+            guard options.contains(.confirmed) else { throw .broker(.originalInTransaction) }
+        }
+        advance()
+        try take(publication, options, number: own, on: channel, isStaged: isStaged)
+        return .taken
     }
 
     private func take(
@@ -355,8 +368,9 @@ final class LeaderSession {
         }
     }
 
-    /// Returns false if the message is refused and has no copy. Only then may its job come again: each repetition would
-    /// add a copy. Without a confirm, `min.insync.replicas` does not apply: the publisher would not learn of a refusal.
+    /// Returns false if the message is refused, and no queue has stored it. Only then may the job that produced it be
+    /// delivered again: otherwise each redelivery would add a duplicate. Without a confirm, `min.insync.replicas` does
+    /// not apply, because the publisher would not learn of a refusal.
     private func publish(_ publication: Publication, number: UInt64, isConfirmed: Bool) -> Bool {
         let copies = isConfirmed ? manager.neededCopies(of: publication) : 0
         guard manager.canStore(copies: copies) else {
@@ -370,51 +384,69 @@ final class LeaderSession {
         return isTaken || refusal == .partlyRefused
     }
 
-    /// Whether the next message must wait. Throws instead if its client has gone, and the wait could be long: the
-    /// client's unacked messages would wait, too. `bytes` is nil for a message that is only staged.
-    private func mustWait(toStore bytes: Int?, on channel: LeaderChannel, mayUseReserve: Bool = true)
+    // MARK: Backpressure
+
+    /// Asks for permission to write `bytes` to the log. Returns false if the message must wait, and ask again later.
+    /// `bytes` is nil for a message that is only staged, which needs neither disk space nor the log.
+    private func requestWrite(of bytes: Int?, on channel: LeaderChannel, mayUseReserve: Bool = true)
         throws(QueueError) -> Bool
     {
+        updateBlocked(toStore: bytes, on: channel, mayUseReserve: mayUseReserve)
+        if let undecided { endTransactionWaitIfDue(undecided) }
+        if mustWait(needsLog: bytes != nil) {
+            if mustGiveUp { throw .disconnected }
+            return false
+        }
+        // Clients take turns at a busy log. A refusal here puts this session in line.
+        guard let bytes, let leader = publisher.replica.leader else { return true }
+        return leader.mayWrite(bytes, flow)
+    }
+
+    /// Whether disk space, a congested log, a rate quota or a Kafka transaction holds the next message back.
+    private func mustWait(needsLog: Bool) -> Bool {
+        needsLog && (isBlocked || publisher.replica.isCongested) || publisher.isThrottled || undecided != nil
+    }
+
+    /// Whether the publishes of a closed connection fail instead of waiting. The close is behind them in the inbox, and
+    /// only the close requeues the client's unacked messages. A full disk could delay that for hours.
+    private var mustGiveUp: Bool {
+        guard let closingSince else { return false }
+        return isBlocked || server.node.clock.now - closingSince >= Self.lingerTime
+    }
+
+    /// Checks the disk space and the awaited queue's disk quota again, and tells the node if `isBlocked` changes.
+    /// With `mayUseReserve`, a worker may store the result of a job even on low disks (`ResultAllowance`).
+    private func updateBlocked(toStore bytes: Int?, on channel: LeaderChannel, mayUseReserve: Bool) {
         let replica = publisher.replica
         if let queue = awaitedQueue {
             let isResult = mayUseReserve && bytes.map(allowance.covers) == true
             if !replica.diskQuotas.isBlocked(queue, forResult: isResult) { awaitedQueue = nil }
         }
-        if let bytes {
-            allowance.isInForce = replica.diskSpace.areWritesBlocked
-            let fits =
-                !allowance.isInForce || mayUseReserve && allowance.covers(bytes) && manager.hasReserve(for: bytes)
-            setBlocked(!fits || awaitedQueue != nil, on: channel)
-        }
-        if let undecided { endWaitIfDue(for: undecided.message, deadline: undecided.deadline) }
-        guard bytes != nil && (isBlocked || replica.isCongested) || publisher.isThrottled || undecided != nil else {
-            return bytes.map { replica.leader?.mayWrite($0, flow) == false } ?? false
-        }
-        if let closingSince, isBlocked || server.node.clock.now - closingSince >= Self.lingerTime {
-            throw .disconnected
-        }
-        return true
+        guard let bytes else { return }
+        allowance.isInForce = replica.diskSpace.areWritesBlocked
+        let fits = !allowance.isInForce || mayUseReserve && allowance.covers(bytes) && manager.hasReserve(for: bytes)
+        setBlocked(!fits || awaitedQueue != nil, on: channel)
     }
 
     /// Lets a message wait for the Kafka transaction that has its id. Returns false if it must be refused instead.
-    private func beginWait(for message: Publication) -> Bool {
-        let now = server.node.clock.now
+    private func startTransactionWait(for message: Publication) -> Bool {
         let limit = server.timeouts.undecided
-        guard now >= refusesUndecidedUntil else { return false }
-        undecided = Undecided(message, until: now + (limit - max(waitsCountUntil - now, .zero)))
+        guard let deadline = waitBudget.deadline(now: server.node.clock.now, limit: limit) else { return false }
+        undecided = Undecided(message, until: deadline)
         return true
     }
 
-    private func endWaitIfDue(for message: Publication, deadline: Instant) {
+    /// Stops waiting if the transaction has ended, or the deadline has passed.
+    private func endTransactionWaitIfDue(_ waiting: Undecided) {
         let now = server.node.clock.now
-        let limit = server.timeouts.undecided
-        if manager.awaitsTransaction(message) {
-            guard now >= deadline else { return }
-            refusesUndecidedUntil = now + limit
-        }
+        let isStillOpen = manager.awaitsTransaction(waiting.message)
+        if isStillOpen, now < waiting.deadline { return }
         undecided = nil
-        waitsCountUntil = now + (limit - max(deadline - now, .zero))
+        waitBudget.onWaitEnded(
+            deadline: waiting.deadline, hasTimedOut: isStillOpen, now: now, limit: server.timeouts.undecided)
     }
+
+    // MARK: Outcomes
 
     private func record(_ number: UInt64, _ outcome: OperationOutcome.Kind?) {
         manager.record(OperationID(id, number), outcome)
@@ -472,8 +504,8 @@ final class LeaderSession {
         }
     }
 
-    /// The wait for a report or a response that needs `copies`; nil if it need not wait. A later wait must not end
-    /// before an earlier one, so it asks for at least as many copies.
+    /// The wait for a report or a response that needs `copies` nodes; nil if it need not wait. Reports keep their
+    /// order: if report 1 waits for three nodes, report 2 does, too, even if two would be enough for it.
     private func nextWait(for copies: Int) -> CopyWait? {
         guard copies > 0 else { return copying?.wait }
         return server.acknowledgements.copyWait(for: max(copies, copying?.wait.copies ?? 0))
