@@ -9,8 +9,14 @@ import Testing
 @testable import HoldfastBroker
 @testable import HoldfastNode
 
-/// Index files of sealed segments. They keep memory small, and every record is found even if they are damaged or lost.
+/// Tests of the offset index, which finds a partition's offset in the log.
+///
+/// A *row* of the index locates some batches: "offsets 40 to 42 are in log entry 57". When a segment is full
+/// (*sealed*), its rows move from memory to an index file, `*.rows`. Memory keeps only a *checkpoint*: "the rows from
+/// offset 40 on are in the files for entries 57 to 73". Every record must be found even if those files are damaged or
+/// lost.
 @Suite struct OffsetIndexTests {
+    /// Small segments and caches: about 16 records fill a segment, and most reads need an index file.
     private func settings() -> NodeSettings {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
@@ -21,24 +27,27 @@ import Testing
         return settings
     }
 
+    /// A record's value of about 900 bytes.
     private func value(_ number: Int) -> String { "value \(number) " + String(repeating: "v", count: 900) }
 
     private func offsetIndexFiles(_ member: SimulatedCluster.Member) throws -> [String] {
         try member.disk.list("group-0").map(\.name).filter { $0.hasSuffix(".rows") }
     }
 
-    /// Memory may hold one fence for each segment, and the rows of the last two segments.
+    /// Checks that memory holds only the rows of the last two segments, and one checkpoint for each index file.
+    /// `received` is the number of further checkpoints that came with a leader's snapshot.
     private func checkMemory(_ member: SimulatedCluster.Member, received: Int = 0, _ context: String) throws {
         let replica = try #require(member.node?.replica)
         let size = replica.broker.indexSize
         let files = try member.disk.list("group-0").map(\.name).filter { $0.hasSuffix(".log") }
-        let open = files.suffix(2).first.flatMap { UInt64($0.dropLast(4)) } ?? 0
-        #expect(size.rows <= Int(replica.log.lastIndex - open + 1), "\(context): \(size)")
+        let firstUnsealed = files.suffix(2).first.flatMap { UInt64($0.dropLast(4)) } ?? 0
+        #expect(size.rows <= Int(replica.log.lastIndex - firstUnsealed + 1), "\(context): \(size)")
         #expect(try size.checkpoints <= offsetIndexFiles(member).count + received, "\(context): \(size)")
     }
 
-    /// With `isSparse`, another topic fills several segments in a row.
-    @Test(.slow, arguments: [false, true]) func mergedFencesStayFewAndFindEveryRecord(isSparse: Bool) throws {
+    /// A partition in over 40 segments may keep only 8 checkpoints, so neighbouring ones are merged. With `isSparse`,
+    /// another topic fills whole segments in between, and has up to 8 checkpoints of its own.
+    @Test(.slow, arguments: [false, true]) func mergedCheckpointsStayFewAndFindEveryRecord(isSparse: Bool) throws {
         var settings = settings()
         (settings.maximumIndexCheckpoints, settings.rewriteLivePercent) = (8, 0)
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings)
@@ -62,7 +71,7 @@ import Testing
         if !isSparse { #expect(live.allSatisfy { $0 > 6_000 }, "a full segment must not look empty: \(live)") }
     }
 
-    @Test(.slow) func manySegmentsRestartsAndDamage() throws {
+    @Test(.slow) func recordsAreFoundAfterRestartsAndDamageToIndexFiles() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings())
         let writer = try Writer(cluster)
         let member = cluster.member(1)
@@ -80,7 +89,8 @@ import Testing
             #expect(try writer.readAll(at: member, cluster) == expected)
         }
         #expect(member.node?.replica.broker.digest() == digest)
-        // The files are damaged in five ways.
+        // Damage nine files: flip a bit at the start or the end, cut one in half, empty it, or give it the contents of
+        // another segment's file. Delete a tenth, which does not count as damage.
         cluster.crash(member, losesPower: false)
         let names = try offsetIndexFiles(member)
         let other = try #require(member.disk.contents("group-0/" + names[9]))
@@ -102,13 +112,14 @@ import Testing
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9)
-        #expect(try offsetIndexFiles(member).count == names.count, "made again")
+        #expect(try offsetIndexFiles(member).count == names.count, "the files are rebuilt")
+        // A second reading uses the rebuilt files, and finds no more damage.
         let lookUps = member.node?.replica.brokerMetrics.indexLookUps
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9 && member.node?.replica.brokerMetrics.indexLookUps ?? 0 > lookUps ?? 0)
     }
 
-    /// An index file is damaged, and a full disk does not take a new one.
+    /// An index file is damaged, and the disk is too full to rebuild it. Reads then scan the segment itself.
     @Test(.slow) func recordsAreFoundWhileNoIndexCanBeWritten() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 6, settings: settings())
         let writer = try Writer(cluster)
@@ -129,25 +140,26 @@ import Testing
         #expect(member.fault == nil)
     }
 
-    /// A follower with a received snapshot has its leader's fences, and segments that begin elsewhere. It finds every
-    /// record, and its digest is equal.
+    /// A follower misses so many entries that it needs the leader's snapshot. That has the leader's checkpoints, but
+    /// the follower's own segments start at other entries. It must still find every record, and have the same state
+    /// digest.
     @Test(.slow) func aFollowerWithASnapshotFindsEverything() throws {
         for seed in UInt64(1)...6 {
             let cluster = try SimulatedCluster(count: 3, seed: seed, settings: settings())
             let writer = try Writer(cluster)
             try writer.produce((0..<40).map(value))
             let leader = try #require(cluster.leader)
-            let away = try #require(cluster.members.first { $0.id != leader.id })
-            cluster.crash(away, losesPower: false)
+            let follower = try #require(cluster.members.first { $0.id != leader.id })
+            cluster.crash(follower, losesPower: false)
             try writer.produce((40..<90).map(value))
             try writer.recreateTopic()
             try writer.produce((100..<(190 + Int(seed) * 7)).map(value))
             let expected = (100..<(190 + Int(seed) * 7)).map(value)
             #expect(leader.node?.replica.log.firstIndex ?? 0 > 40, "the log's beginning is gone")
-            try cluster.start(away)
+            try cluster.start(follower)
             let isEqual = {
-                away.node?.replica.appliedIndex == leader.node?.replica.appliedIndex
-                    && away.node?.replica.log.flushedIndex == leader.node?.replica.log.flushedIndex
+                follower.node?.replica.appliedIndex == leader.node?.replica.appliedIndex
+                    && follower.node?.replica.log.flushedIndex == leader.node?.replica.log.flushedIndex
             }
             try #require(cluster.run(until: isEqual))
             for round in 0..<2 {
@@ -157,12 +169,12 @@ import Testing
                 }
                 if round == 0 { cluster.run(milliseconds: 500) }
             }
-            try checkMemory(away, received: offsetIndexFiles(leader).count, "seed \(seed)")
+            try checkMemory(follower, received: offsetIndexFiles(leader).count, "seed \(seed)")
         }
     }
 
-    /// Rows of entries that are not committed must not be read, although the leader has them on disk.
-    @Test func rowsAreThoseOfAppliedEntries() throws {
+    /// An isolated leader has offsets 0 to 4 committed, and offset 5 only on its own disk. The index must end before 5.
+    @Test func theIndexLeavesOutUncommittedEntries() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 8, settings: settings())
         let writer = try Writer(cluster)
         try writer.produce((0..<5).map(value))
@@ -181,8 +193,8 @@ import Testing
         #expect(found?.endOffset == 5)
     }
 
-    /// A segment is deleted, and its file written over, before its index is read. There are no rows then, and the
-    /// offset is out of range.
+    /// A read of offset 3 waits for an index file. Meanwhile, its segment is deleted, and the segment's file is reused.
+    /// The read must get no rows, and offset 3 is then out of range.
     @Test func aDeletedSegmentHasNoRows() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 7, settings: settings())
         let writer = try Writer(cluster)
@@ -196,8 +208,9 @@ import Testing
             Issue.record("the rows are in memory")
             return
         }
-        var answers: [OffsetIndex?] = []
-        replica.reader.loadOffsetIndex(key, at: place) { answers.append($0) }
+        // Start to read the index file, and keep that read pending while the segment is deleted.
+        var results: [OffsetIndex?] = []
+        replica.reader.loadOffsetIndex(key, at: place) { results.append($0) }
         #expect(member.queue.pendingReads == 1)
         let first = replica.log.firstIndex
         _ = replica.leader?.propose(.records(.delete(key, before: 110)), waiter: writer, ticket: 0)
@@ -206,9 +219,9 @@ import Testing
             while member.queue.runNextBatch() || member.queue.runNextJob() { member.node?.endTurn() }
             member.node?.tick()
         }
-        #expect(answers.isEmpty && replica.log.firstIndex > max(first, place.index))
+        #expect(results.isEmpty && replica.log.firstIndex > max(first, place.index))
         cluster.settle()
-        #expect(answers.count == 1 && answers[0] == nil)
+        #expect(results.count == 1 && results[0] == nil)
         guard case .outOfRange = replica.reader.locate(key, from: 3, maximumBytes: 1, into: &ranges) else {
             Issue.record("the offset is still there")
             return

@@ -1,17 +1,21 @@
 import HoldfastBytes
 
-/// Estimates how many bytes of each log segment are still needed. `Broker.addLiveBytes` adds the partitions.
+/// Estimates how many bytes of each log segment are still needed, so that nearly empty segments can be rewritten.
+/// `Broker.addLiveBytes` adds the partitions, one `BatchGroup` (consecutive batches of one partition) at a time.
 ///
-/// Each queue counts for its share of a shared batch. That is too little if other queues have settled the batch. So a
-/// segment counts for at least the bytes that any one partition needs in it.
+/// A batch that is routed to several queues is stored once. If it has 300 bytes and three queues, each queue counts
+/// 100. After two queues have acked it, the sum is 100, although all 300 bytes are still needed. So a segment counts at
+/// least the full size of what any single partition needs from it.
 package struct LiveBytes {
     private struct Segment {
-        var shares: Int64 = 0
+        /// Bytes of all partitions, with each shared batch divided among its queues.
+        var apportioned: Int64 = 0
+        /// Bytes of the partition that needs the most from this segment, with shared batches at their full size.
         var largestPartition: Int64 = 0
-        /// Part of `shares` whose groups begin in an earlier segment.
-        var movedEarlier: Int64 = 0
-        /// Shares in later segments of the groups that begin here.
-        var movedAlong: Int64 = 0
+        /// Part of `apportioned` that belongs to batch groups that start in an earlier segment.
+        var fromEarlierGroups: Int64 = 0
+        /// Bytes that the batch groups that start in this segment have in later segments.
+        var inLaterSegments: Int64 = 0
         /// Partition that was added last, and its bytes in this segment.
         var current: (key: PartitionKey?, bytes: Int64) = (nil, 0)
     }
@@ -27,14 +31,17 @@ package struct LiveBytes {
         segments = Array(repeating: Segment(), count: lastIndexes.count)
     }
 
-    package var bySegment: [Int64] { segments.map { max($0.shares, $0.largestPartition) } }
+    /// Estimated live bytes of each segment.
+    package var bySegment: [Int64] { segments.map { max($0.apportioned, $0.largestPartition) } }
 
-    /// Like `bySegment`, but a group counts in full for its first segment: it keeps that one until all of it has moved.
+    /// Bytes that must be moved before each segment can be deleted. A batch group keeps its first segment until the
+    /// whole group has moved. So a group with 1 MB in segment 4 and 3 MB in segment 5 counts 4 MB for segment 4, and
+    /// none for 5.
     package var toEmptyBySegment: [Int64] {
-        zip(bySegment, segments).map { ($0 - $1.movedEarlier).saturatingAdding($1.movedAlong) }
+        zip(bySegment, segments).map { ($0 - $1.fromEarlierGroups).saturatingAdding($1.inLaterSegments) }
     }
 
-    /// Adds `count` bytes of a group. All groups of one partition must be added in a row.
+    /// Adds `count` bytes of a batch group. All groups of one partition must be added before those of the next.
     mutating func add(_ count: Int64, of group: PartitionState.BatchGroup, in key: PartitionKey) {
         if group.savedBytes > 0, sharingQueues.last != key { sharingQueues.append(key) }
         // The segments get the bytes in proportion to the group's log entries in each, rounded up.
@@ -47,13 +54,13 @@ package struct LiveBytes {
             let bytes = Int64((Int128(count) * covered + entries - 1) / entries) - added
             let saved = Int64(Int128(bytes) * Int128(group.savedBytes) / Int128(max(group.byteCount, 1)))
             var segment = segments[number]
-            segment.shares = segment.shares.saturatingAdding(bytes - saved)
+            segment.apportioned = segment.apportioned.saturatingAdding(bytes - saved)
             segment.current = (key, bytes.saturatingAdding(segment.current.key == key ? segment.current.bytes : 0))
             segment.largestPartition = max(segment.largestPartition, segment.current.bytes)
             segments[number] = segment
             if number > first {
-                segments[number].movedEarlier = segments[number].movedEarlier.saturatingAdding(bytes - saved)
-                segments[first].movedAlong = segments[first].movedAlong.saturatingAdding(bytes - saved)
+                segments[number].fromEarlierGroups = segments[number].fromEarlierGroups.saturatingAdding(bytes - saved)
+                segments[first].inLaterSegments = segments[first].inLaterSegments.saturatingAdding(bytes - saved)
             }
             number = number + 1
             added = added + bytes

@@ -3,8 +3,17 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Moves the messages of internal queues. One log entry both stores the copy and settles the original.
+/// Moves delayed messages and the half messages of RocketMQ transactions out of the internal queues in which they wait.
+/// A message goes to its *target* partition when it is due or committed, or to another internal queue to wait longer.
+///
+/// One log entry both stores the copy and *settles* (removes) the original. So a failover neither loses nor duplicates
+/// the message. If the target refuses it, the message is *postponed*:
+/// 1. A delayed message for `orders` is due, but the topic's owner is over its disk quota.
+/// 2. The message moves to a delay queue, and is tried again after 1 second, then 2, 4 and so on, up to an hour.
+/// 3. The mover remembers the quota as an `Obstacle`. When the quota has room, `DelayScheduler` tries the message
+///    early.
 final class PendingMover {
+    /// Result of `release`.
     enum Release {
         /// The message is in its target, or is a duplicate of one that is.
         case stored
@@ -16,11 +25,13 @@ final class PendingMover {
         case waiting
     }
 
-    /// Cause of a postponement whose end the leader can see.
+    /// Reason why a message was postponed. The leader checks these from memory, without reading the messages again.
     enum Obstacle: Equatable {
+        /// A disk quota keeps the messages of `sender` out of `topic`.
         case diskQuota(topic: UInt32, sender: Principal)
-        /// The message has no route under this value of `RoutingTable.changedAt`.
+        /// No binding matched the message. That may change when `RoutingTable.changedAt` no longer has this value.
         case route(changedAt: UInt64)
+        /// The publisher was over its rate quota. This passes by itself, so it always counts as ended.
         case rateQuota
     }
 
@@ -28,7 +39,7 @@ final class PendingMover {
     private static let maximumObstacles = 32
     /// Longest wait before a refused message is tried again, in milliseconds.
     static let maximumBackoff: Int64 = 3_600_000
-    /// Maximum number of refusing topics that operators are told.
+    /// Maximum number of topics that the alarm `pending-message-refused` is raised for.
     private static let maximumRefusingTopics = 10
 
     private let context: QueueContext
@@ -36,9 +47,9 @@ final class PendingMover {
     private let writer: MessageWriter
     /// Internal queues whose declaration is in the log and not applied yet.
     private var declaring: Set<ByteString> = []
-    /// Value of the budget's counter at which the current piece of work must pause.
+    /// Step count of the event loop's work budget at which `mayContinue` becomes false.
     private var stepLimit = 0
-    /// Obstacles of the postponed messages, by the topic number of their delay queue.
+    /// Reasons why the messages in each delay queue were postponed, by the topic number of that queue.
     private var obstacles: [UInt32: [Obstacle]] = [:]
     var postponed = PostponedCounts()
     let retries: RetryCounter
@@ -53,7 +64,7 @@ final class PendingMover {
     /// Timestamp for a record that is stored now, in milliseconds since 1970.
     var arrivalTime: Int64 { writer.arrivalTime }
 
-    /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
+    /// Allows the caller a quarter of the steps of one turn of the event loop, so that other queues are served, too.
     func beginWork() {
         context.charge(1)
         stepLimit = context.budget.steps(of: .queues) + context.settings.replication.stepsPerTurn / 4
@@ -68,7 +79,7 @@ final class PendingMover {
     /// Whether the disks have space to move another message.
     var hasSpace: Bool { log.hasSpaceForMoves }
 
-    /// Finds an internal queue. If it is missing, begins to create it, and returns nil.
+    /// Finds an internal queue. If it is missing, proposes its creation and returns nil; the caller tries again later.
     func key(of name: ByteString) -> PartitionKey? {
         if let key = context.broker.internalQueue(named: name) { return key }
         if declaring.insert(name).inserted {
@@ -77,13 +88,13 @@ final class PendingMover {
         return nil
     }
 
-    /// User for whom a pending message counts.
+    /// User whose disk quota pays for a pending message.
     private func sender(of message: PendingMessage, in queue: InternalQueue) -> Principal {
         if case .end(let origin) = message.envelope.event { return origin.owner }
         return context.broker.owner(ofRecordsIn: queue.key.topic) ?? .cluster
     }
 
-    /// Name of the delay queue for the next wait of a message. It belongs to the same sender as `queue`.
+    /// Name of the sender's delay queue in which a message waits for at most `milliseconds`.
     func delayQueue(within milliseconds: Int64, for message: PendingMessage, of queue: InternalQueue) -> ByteString {
         context.broker.delayQueue(within: milliseconds, of: sender(of: message, in: queue))
     }
@@ -97,7 +108,8 @@ final class PendingMover {
         obstacles[key.topic] = known + [obstacle]
     }
 
-    /// Forgets the obstacles of a delay queue that may have ended. Returns whether it had any such.
+    /// Forgets those obstacles of a delay queue that may be gone, such as a disk quota that has room again. Returns
+    /// true if there was one, so that the queue's postponed messages are worth another try.
     func removeEndedObstacles(of key: PartitionKey) -> Bool {
         guard let known = obstacles[key.topic] else { return false }
         context.charge(known.count)
@@ -112,8 +124,8 @@ final class PendingMover {
         return lasting.count < known.count
     }
 
-    /// Moves a message to its target. The caller has checked `hasSpace`. With `isEarly`, a postponed message is tried
-    /// before its time, and stays in its queue if it is refused.
+    /// Moves a message to its target, or postpones it if the target refuses it. The caller has checked `hasSpace`.
+    /// `isEarly` is true for a postponed message whose backoff is not over. If refused again, it stays where it is.
     func release(_ message: PendingMessage, of queue: InternalQueue, isEarly: Bool = false) -> Release {
         if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
         let lacksQuota =
@@ -139,20 +151,21 @@ final class PendingMover {
         guard requeue(message, of: queue, to: next, event) else { return .waiting }
         if lacksQuota, let key = key(of: next) { note(quota, in: key) }
         context.environment.pendingEvents.refusals += 1
-        // A disk quota has an alarm of its own, and a transaction ends without an operator.
+        // Raise no alarm for a disk quota, which has its own, or for a transaction, which ends by itself.
         guard let reason, reason != .originalInTransaction else { return .postponed }
         noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
         return .postponed
     }
 
-    /// Moves a record to its target, or only settles it if it is a duplicate. Returns the reason for a refusal.
+    /// Moves a message to its target, or only settles it if the target has its message id already. Returns nil in both
+    /// cases, and otherwise the reason for the refusal.
     private func store(_ message: PendingMessage, of queue: InternalQueue) -> BrokerError? {
         let record = message.record
         let target = message.envelope.target
         if let reason = context.broker.refusal(of: record, at: target) { return reason }
         let time = IDTime(acknowledgedAt: message.envelope.acknowledgedAt)
         let id = context.leader.idHasher(ofTopic: target.topic)?.digest(of: record).map { NewID($0, time: time) }
-        // A generated id includes the body.
+        // Charge for the hashing: an id that the broker generates covers the whole body.
         if id != nil { context.charge(4 * Steps.copying(record.sizeInBatch)) }
         var earlier: EarlierIDs = nil
         switch id.flatMap({ context.leader.original(of: $0, in: target.topic, earlier: &earlier) }) {
@@ -168,7 +181,7 @@ final class PendingMover {
         return nil
     }
 
-    /// Lists the topic as refusing until the message's next try. That try may be a little late.
+    /// Records for the alarm that `topic` refuses a message. The alarm lasts until 3 seconds after the next try is due.
     private func noteRefusal(by topic: UInt32, _ reason: BrokerError, backoff: Duration) {
         var topics = context.environment.refusingTopics.filter { $0.until > context.now }
         let position = topics.firstIndex { $0.number == topic }
@@ -200,7 +213,7 @@ final class PendingMover {
         settle(record.offset, of: queue)
     }
 
-    /// Adds a record to the entry that is being filled, whatever its size.
+    /// Adds a record to the next log entry. Unlike `move`, it does not start a new entry if that one is full.
     func append(_ record: Record, id: NewID? = nil, to key: PartitionKey, timestamp: Int64) {
         var record = record
         record.timestamp = timestamp
@@ -217,12 +230,13 @@ final class PendingMover {
         return true
     }
 
-    /// Settles a message of a delayed exchange.
+    /// Removes a message of a delayed exchange from its delay queue, and from the count of postponed messages.
     func settle(_ message: PendingMessage, of queue: InternalQueue) {
         postponed.onSettled(message, in: queue.key)
         settle(message.record.offset, of: queue)
     }
 
+    /// Removes a message from its internal queue, with the next log entry.
     func settle(_ offset: Int64, of queue: InternalQueue) {
         queue.ready.remove(offset)
         log.update(internal: queue.key) { $0.settled.insert(offset..<offset + 1) }

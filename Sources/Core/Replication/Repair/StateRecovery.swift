@@ -3,18 +3,26 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Recovery from damage that copies of entries cannot repair. There are two cases.
+/// Recovers from disk damage that `Repair` cannot fix by copying entries from another member. There are two cases.
 ///
-/// - The other members have deleted the damaged entries, so no partition needs them. The log then begins after the
-///   damaged segment, or right after the damage if the rest of the segment is needed.
-/// - The only snapshot was damaged when the node started, so it lacks the state before the log's first entry. Until a
-///   peer has sent its state, the node votes and acknowledges, but applies nothing, does not lead and serves no client.
-///   Any peer may send the state, because a snapshot holds committed entries only.
+/// Damaged entries that the other members have deleted:
+/// 1. Entry 150 is damaged on node 3, in the segment with the entries 101 to 200.
+/// 2. Nodes 1 and 2 have no copy. Retention has removed those records, and their logs start at entry 201.
+/// 3. Node 3 needs a snapshot that shows that no partition needs entry 150. It takes one if it has applied that far.
+///    Otherwise it fetches one from a peer.
+/// 4. Node 3 lets its log start at 201. If a partition still needs entry 180, the log starts right after the damage.
+///
+/// A damaged snapshot:
+/// 1. Node 3 starts with a log from entry 201 on, but its only snapshot is damaged. It lacks the state up to entry 200.
+/// 2. It votes and acknowledges entries, but applies nothing, does not lead and serves no client.
+/// 3. It fetches a snapshot from any peer, because a snapshot holds only committed entries. It saves it, and restarts.
+///
+/// `RepairTable` makes the decisions. This class collects their inputs, and carries them out.
 final class StateRecovery {
     private static let fetchBackoff = Duration.seconds(5)
     private static let missingStateBackoff = Duration.milliseconds(200)
 
-    /// A fetched snapshot. It is adopted when the sender has proved that it has this log's last entry.
+    /// A peer's snapshot that this node wants to adopt. It may have to wait for `requestProof` first.
     private struct Candidate {
         /// The damaged entries after which the log is to begin; nil if only the state was lost.
         let range: DamagedRange?
@@ -49,7 +57,7 @@ final class StateRecovery {
         self.transfers = transfers
     }
 
-    /// Tries to leave out the damaged `range`. Called when the members were asked for copies, and too few have come.
+    /// Tries to drop the damaged `range` from the log. Called when the other members have not sent copies of all of it.
     func skipDeletedDamage(_ range: DamagedRange, _ repair: Repair) {
         let segmentEnd = storage.log.sealedEnd(of: range.first)
         let point = storage.log.pointAfter(range)
@@ -67,7 +75,8 @@ final class StateRecovery {
         case .beginLog(let point): beginApplied(after: point)
         case .fetchState(let end, let peer, let base):
             guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
-            // If the damage goes beyond the commit, a later snapshot may be impossible without this node's replies.
+            // Say the damage covers 150 to 200, and the commit index is 170. Ask only for a snapshot as of 170: the
+            // cluster may be unable to commit 200 until this node acknowledges entries again.
             let commit = consensus.raft.commitIndex
             let asOf = range.first <= commit ? min(end, commit) : end
             transfers.fetch(.skipDamage(through: end, base: base, asOf: asOf), from: peer)
@@ -95,11 +104,13 @@ final class StateRecovery {
         return .deleted(peer: peer, base: base)
     }
 
+    /// Whether this node has applied entry `index`, and no partition needs records from it or from earlier entries.
     private func isAppliedAndObsolete(through index: UInt64) -> Bool {
         machine.appliedIndex >= index && machine.state.lowestLiveIndex ?? .max > index
     }
 
-    /// Finds `DamageState.sharedBase`.
+    /// Finds the entry after which a peer's log starts, if this log can start there, too, and so lose the damage. With
+    /// damage at 150 and a peer's log from 201 on, that is entry 200, once it is applied and obsolete here.
     private func sharedBase(after range: DamagedRange, _ repair: Repair) -> LogPoint? {
         for member in consensus.otherMembers {
             guard case .absent(let base) = repair.reply(of: member), base.index >= range.last,
@@ -120,12 +131,15 @@ final class StateRecovery {
 
     // MARK: With this node's own state
 
-    /// Deletes the log through `end`, the last entry of the damaged segment. A snapshot must free that entry first.
+    /// Deletes the log through `end`, the last entry of the damaged segment. If the newest snapshot still needs that
+    /// entry, takes a new snapshot instead, and a later call deletes the log.
     private func deleteApplied(through end: UInt64) {
         if end < storage.log.firstNeededIndex { return snapshots.deleteObsoleteSegments(damaged: end) }
         if snapshots.canTake { snapshots.take() }
     }
 
+    /// Lets the log start after `point`, in the middle of a segment, and restarts the process. Like `deleteApplied`, it
+    /// may have to take a snapshot first.
     private func beginApplied(after point: LogPoint) {
         if transfers.isReplacingLog { return }
         if let snapshot = storage.log.newestSnapshot, point.index < snapshot.firstNeededIndex {
@@ -136,8 +150,8 @@ final class StateRecovery {
         }
     }
 
-    /// Transfers leadership to a voter that has the damaged entries. This node could never complete the log of any
-    /// other voter. If all voters lack the entries, this node only steps down, and they elect a leader.
+    /// Transfers leadership to a voter that has stored the damaged entries: this node could never send them to a
+    /// follower that lacks them. If all other voters lack them, this node only steps down, and they elect a leader.
     private func resignLeadership(because range: DamagedRange) {
         let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
         let hasEntries = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 >= range.last }
@@ -150,6 +164,7 @@ final class StateRecovery {
 
     // MARK: With the state of a peer
 
+    /// Handles a snapshot that `skipDeletedDamage` or `fetchMissingState` has requested.
     func onFetched(_ fetched: FetchedSnapshot, mayReplaceLog: Bool) {
         guard case .skipDamage(let end, let base, _) = fetched.purpose else {
             return replaceState(with: fetched.metadata, from: fetched.peer)
@@ -182,17 +197,20 @@ final class StateRecovery {
         return Candidate(range: range, segmentEnd: end, snapshot: snapshot, peer: peer)
     }
 
-    /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
+    /// Compares the chain checksum of the snapshot's last entry with that of the same entry in this log. Equal
+    /// checksums mean equal entries up to there. Nil if that entry is damaged or missing here.
     private func history(before snapshot: SnapshotMetadata) -> FetchedSnapshotState.History? {
         guard snapshot.index <= storage.log.lastIndex else { return nil }
-        // A released segment has no chain checksums in memory. But its entries are committed, so they match any
-        // snapshot.
+        // The chain checksums of an old segment are no longer in memory (it is *released*). But its entries are
+        // committed, so they match any snapshot.
         if storage.log.releasedSegment(of: snapshot.index) != nil { return .same }
         return storage.log.chain(at: snapshot.index).map { $0 == snapshot.chain ? .same : .other }
     }
 
-    /// Asks the sender of the snapshot for this log's last entry. If the sender has the same entry, both logs are equal
-    /// up to that entry. The entries that the snapshot covers are then committed in this log, too.
+    /// Checks a snapshot that `history` cannot compare with this log:
+    /// 1. This log ends at entry 300. The snapshot ends at entry 250, which is damaged here.
+    /// 2. This node asks the snapshot's sender for entry 300.
+    /// 3. If the chain checksums of entry 300 are equal, so are both logs up to there, and the snapshot fits this log.
     private func requestProof(of candidate: Candidate) {
         self.candidate = candidate
         consensus.send(.repairRead(first: storage.log.lastIndex, last: storage.log.lastIndex), to: candidate.peer)
@@ -209,6 +227,8 @@ final class StateRecovery {
         return true
     }
 
+    /// Saves the peer's snapshot, lets the log start after the damage, and restarts the process. Does nothing if the
+    /// damage has changed since the snapshot arrived, or if this node has applied as far as the snapshot.
     private func beginLog(_ candidate: Candidate) {
         let snapshot = candidate.snapshot
         if transfers.isReplacingLog { return }
@@ -227,18 +247,18 @@ final class StateRecovery {
 
     // MARK: Replacing the log
 
-    /// Deletes the log, and begins a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote is marked
-    /// (`Raft+Rejoin.swift`).
+    /// Deletes the whole log, and starts an empty one where the leader's log starts. This node then lacks entries that
+    /// it has acknowledged. Until the leader has sent them again, its votes say so (`Raft+Rejoin.swift`).
     private func replaceLog(after base: LogPoint, with fetched: FetchedSnapshot) {
         guard !transfers.isReplacingLog, case .notNeeded = storage.processRestart,
-            base.index < fetched.metadata.firstNeededIndex, isNeeded(base)
+            base.index < fetched.metadata.firstNeededIndex, dropsDamage(base)
         else { return }
         storage.processRestart = .waiting(base: base, snapshot: fetched.metadata)
         replaceLogIfPossible()
     }
 
-    private func isNeeded(_ base: LogPoint) -> Bool {
+    /// Whether a log that starts after `base` would leave out the first damaged entry. False if the damage is repaired.
+    private func dropsDamage(_ base: LogPoint) -> Bool {
         storage.log.damagedRanges.first.map { $0.first <= base.index } ?? false
     }
 
@@ -246,12 +266,13 @@ final class StateRecovery {
     func replaceLogIfPossible() {
         guard case .waiting(let base, let snapshot) = storage.processRestart, storage.isIdle else { return }
         storage.processRestart = .notNeeded
-        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
+        guard dropsDamage(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
         storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
     }
 
     // MARK: Missing state
 
+    /// Requests a snapshot from the next peer, if this node has started without a usable one.
     func fetchMissingState() {
         // If no other member is known, ask the leader: this node's list of members may be outdated.
         guard consensus.raft.lacksState, context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive,
@@ -279,6 +300,7 @@ final class StateRecovery {
         }
     }
 
+    /// Saves a peer's snapshot as this node's own, and restarts the process to load it.
     private func adoptState(_ snapshot: SnapshotMetadata) {
         guard consensus.raft.lacksState, storage.log.newestSnapshot == nil,
             snapshot.firstNeededIndex >= storage.log.firstIndex

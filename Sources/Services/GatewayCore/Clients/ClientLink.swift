@@ -67,6 +67,7 @@ package final class ClientLink {
     package private(set) var isPaused = false
     /// Beginning of the present pause. A wait for a rate quota counts only if the client has hung up meanwhile.
     var pausedSince = Instant.zero
+    /// Set while the link reads input that has waited in the socket during a long pause, or a stall of the process.
     private var oldInput: OldInput?
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
     private var held: [ByteSlice] = []
@@ -340,14 +341,15 @@ package final class ClientLink {
     /// Whether the client has closed its end, also if unread input comes first. This may take a system call.
     package var hasClientClosed: Bool { connection?.hasClientClosed == true }
 
-    /// Marks the input that has waited since `start`, if there is any.
+    /// Notes that the unread input, if there is any, may have arrived as early as `start`. If the link was paused from
+    /// 0:00 to 0:03, the requests that it reads next count as 3 seconds old.
     func markOldInput(since start: Instant) {
         let isListed = oldInput != nil
         oldInput = OldInput(since: start, now: hub.now, earlier: oldInput)
         if reviewOldInput(), !isListed { hub.waiting.addDelayed(self) }
     }
 
-    /// Ends the mark if the old input is read. Returns whether the mark stays.
+    /// Clears `oldInput` once that input is read, or its reading time is over. Returns whether `oldInput` is still set.
     @discardableResult func reviewOldInput() -> Bool {
         guard let end = oldInput?.end else { return false }
         if !isPaused, hub.now >= end || connection?.hasUnreadInput != true { oldInput = nil }
@@ -451,7 +453,8 @@ package final class ClientLink {
 
     private func pause() {
         if !isPaused {
-            // A mark that outlived its input would pass from pause to pause, and make each later request old.
+            // Clear `oldInput` if that input is read, because the next `resume` would keep its arrival time. A client
+            // that is paused again and again from 0:00 on would otherwise have a `delay` of a minute at 1:00.
             if held.isEmpty, oldInput != nil, connection?.hasUnreadInput != true { oldInput = nil }
             pausedSince = hub.now
         }

@@ -1,14 +1,19 @@
 import HoldfastBroker
 import HoldfastQueues
 
-/// One `QueueRequest` on the leader, until its response. Later operations of the session do not wait for it. Those of
-/// its own channel can only be settlements, and the channel's end.
+/// Carries out one `QueueRequest` on the leader, such as `queue.declare`, `basic.consume` or `basic.get`, and sends the
+/// response to the client's node.
+///
+/// The request may take several turns of the event loop, and does not block its session. While channel 1 waits for a
+/// `queue.declare`, channel 2 goes on publishing. Channel 1 itself can only send acks, nacks and its close meanwhile.
 struct SessionRequest {
     private let request: QueueRequest
+    /// Operation number of the request in its session. The response carries the same number.
     private let number: UInt64
     private let session: LeaderSession
+    /// Nil if the leader has no state for the channel, for example because it has closed.
     private let channel: LeaderChannel?
-    /// Id of the channel, also if that has ended.
+    /// Id of the channel, even if `channel` is nil.
     private let channelID: UInt64
     private let permissions: RequestPermissions
 
@@ -22,16 +27,18 @@ struct SessionRequest {
     }
 
     private var manager: QueueManager { session.manager }
+    /// Permission check that the manager repeats when it gets to the request.
     private var permit: RequestPermit { { [permissions] () throws(QueueError) in try permissions.permit() } }
 
+    /// Starts the request. `retry` calls this again at the next tick.
     func run() {
         guard session.isAttached else { return }
         do { try permissions.check() } catch { return finish(.failure(error)) }
-        if needsAllConsumers, manager.awaitsSessions { return retry() }
+        if dependsOnOtherConsumers, manager.awaitsSessions { return retry() }
         let client = session.id
         switch request {
         case .declareQueue(let queue, let isExclusive):
-            if isExclusive { announceClaims() }
+            if isExclusive { recordClaims() }
             manager.declare(queue, isExclusive: isExclusive, by: client, permit: permit) { result in
                 if case .failure(.locked) = result, isEnding(manager.owner(of: queue.name)) { return retry() }
                 respond(result.map(QueueResponse.init))
@@ -40,7 +47,7 @@ struct SessionRequest {
             manager.inspect(queue: name, by: client, permit: permit) { respond($0.map(QueueResponse.init)) }
         case .purge(let name):
             let operation = OperationID(client, number)
-            manager.purge(queue: name, by: client, as: operation, permit: permit, check: check(nil, name)) {
+            manager.purge(queue: name, by: client, as: operation, permit: permit, check: removalCheck(nil, name)) {
                 respond($0.map { QueueResponse(messages: UInt32(clamping: $0)) })
             }
         case .deleteQueue(let name, let ifUnused, let ifEmpty): delete(name, nil, ifUnused: ifUnused, ifEmpty: ifEmpty)
@@ -55,15 +62,16 @@ struct SessionRequest {
         case .consume(let name, let description): consume(name, description)
         case .cancel(let consumer): cancel(channel?.consumers[consumer])
         case .get(let name, let options): get(name, options)
-        case .sync: session.whenAcknowledged { finishAfterCascade($0) }
+        case .sync: session.whenAcknowledged { finishAfterAutoDeletes($0) }
         case .close:
             manager.disconnect(client, session.cascades.all, absentSince: session.absentSince)
             manager.whenStored { if $0, session.isAttached { session.cascades.all.whenDone { finish(.success(())) } } }
         }
     }
 
-    /// Whether the result depends on consumers that their nodes may not have reported yet.
-    private var needsAllConsumers: Bool {
+    /// Whether the request must wait until all sessions have attached after a failover. A new leader knows no consumers
+    /// at first, so a `queue.delete` with `if-unused` would delete a queue that is in use.
+    private var dependsOnOtherConsumers: Bool {
         switch request {
         case .deleteQueue(_, let ifUnused, _), .resumeDeletion(_, _, let ifUnused, _): ifUnused
         case .consume(_, let description): description.options.isExclusive
@@ -71,22 +79,28 @@ struct SessionRequest {
         }
     }
 
-    /// Whether another session will probably end soon. Its client may be the one that has sent this request, after it
-    /// has lost its node. That client should get its exclusive queue or consumer again, and no error.
+    /// Whether the session that holds an exclusive queue or consumer will probably end soon. The request is then
+    /// retried instead of refused, because both sessions may belong to the same application:
+    /// 1. A client at node 2 declares the exclusive queue `replies`. Node 2 crashes.
+    /// 2. The client connects to node 3, and declares `replies` again. Its old session still owns the queue.
+    /// 3. The leader ends the old session, and the retried declaration succeeds.
     private func isEnding(_ other: QueueClient?) -> Bool { other.map(session.server.isEnding) ?? false }
 
     private func retry() { session.server.atNextTick(run) }
 
-    /// Makes the next leader wait for this session. The manager runs the request only after that is committed.
-    private func announceClaims() {
+    /// Records in the log that this session may hold unacked messages, consumers or exclusive queues. After a failover,
+    /// the new leader then waits for the session to attach. The manager runs the request only after this is committed.
+    private func recordClaims() {
         if !session.hasClaims { manager.change(session.id, .claim) }
         session.hasClaims = true
     }
 
     // MARK: Removing
 
-    /// Prevents a removal that the node is about to retry, and the deletion of a queue that is newer than `begun`.
-    private func check(_ begun: QueueRemoval?, _ name: QueueName) -> RemovalCheck {
+    /// Returns the last check before a purge or a deletion. It fails in two cases:
+    /// - The session has lost its node. The node will send the request again, so it must not take effect now.
+    /// - A failover has interrupted the deletion `begun`, and somebody has declared a new queue with that name since.
+    private func removalCheck(_ begun: QueueRemoval?, _ name: QueueName) -> RemovalCheck {
         { queue throws(QueueError) in
             guard session.isAttached else { throw .disconnected }
             if let begun, begun.queue != queue { throw .notFound(.queue(name)) }
@@ -96,7 +110,7 @@ struct SessionRequest {
     private func delete(_ name: QueueName, _ begun: QueueRemoval?, ifUnused: Bool, ifEmpty: Bool) {
         manager.delete(
             queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: session.id, as: OperationID(session.id, number),
-            permit: permit, check: check(begun, name)
+            permit: permit, check: removalCheck(begun, name)
         ) { respond($0.map { QueueResponse(messages: begun?.messages ?? UInt32(clamping: $0)) }) }
     }
 
@@ -104,7 +118,7 @@ struct SessionRequest {
 
     private func consume(_ name: QueueName, _ description: ConsumerDescription) {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
-        announceClaims()
+        recordClaims()
         let consumer = LeaderConsumer(description, of: channel)
         manager.consume(name, with: consumer, options: description.options, by: session.id, permit: permit) { result in
             switch result {
@@ -123,12 +137,13 @@ struct SessionRequest {
         }
     }
 
+    /// Cancels a consumer. Deliveries that are in flight to it are sent before the response.
     private func cancel(_ consumer: LeaderConsumer?) {
         let end = {
             // A detached session keeps the consumer. Its node reports it again, and retries this request.
             guard session.isAttached else { return }
             consumer?.cancel()
-            finishAfterCascade(true)
+            finishAfterAutoDeletes(true)
         }
         guard let consumer, let queue = consumer.queue, manager.hasPendingDeliveries(to: consumer, of: queue) else {
             return end()
@@ -136,17 +151,18 @@ struct SessionRequest {
         manager.whenServed(queue) { _ in end() }
     }
 
-    /// Whether the client's node has room for the message of a `get`.
-    private var mayFetch: Bool {
+    /// Whether the client's node has room for the message of a `basic.get`.
+    private var nodeHasRoom: Bool {
         !session.origin.isOverloaded && session.fetchedBytes < SessionCommand.maximumFetchedBytes
     }
 
+    /// Takes one message for a `basic.get`. The message goes back to its queue if it cannot be sent after all.
     private func get(_ name: QueueName, _ options: ConsumerOptions) {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
-        guard mayFetch else { return retry() }
-        announceClaims()
+        guard nodeHasRoom else { return retry() }
+        recordClaims()
         manager.get(name, options, by: session.id, permit: permit) { result in
-            // The request may have waited for its queue.
+            // Check again: the user may have lost the permission while the request waited for its queue.
             if case .success(let taken) = result {
                 do throws(QueueError) { try permissions.check() } catch {
                     if let taken { manager.unclaim(taken.delivery.receipt) }
@@ -154,7 +170,7 @@ struct SessionRequest {
                 }
             }
             guard case .success(let (delivery, ready)?) = result else { return finish(result.map { _ in }) }
-            guard session.isAttached, !channel.isClosed, mayFetch else {
+            guard session.isAttached, !channel.isClosed, nodeHasRoom else {
                 manager.unclaim(delivery.receipt)
                 return retry()
             }
@@ -166,7 +182,9 @@ struct SessionRequest {
 
     // MARK: Responding
 
-    private func finishAfterCascade(_ isStored: Bool) {
+    /// Responds when the automatic deletions that this channel has caused are done. So a client that has cancelled the
+    /// last consumer of an auto-delete queue no longer finds that queue. `isStored` is false if leadership has ended.
+    private func finishAfterAutoDeletes(_ isStored: Bool) {
         if isStored, session.isAttached { session.cascades.whenDone(for: channelID) { finish(.success(())) } }
     }
 

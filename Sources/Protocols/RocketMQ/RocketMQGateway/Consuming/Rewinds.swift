@@ -8,16 +8,21 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRocketMQWire
 
-/// Keeps the consumers of the C++ client from skipping messages. That client commits past a message whose send-back has
-/// failed or has reached no node. It also begins at the partition's end if its query for the offset times out.
+/// Keeps the consumers of RocketMQ's C++ client from skipping messages. A consumer that fails on a message *sends it
+/// back* for a retry. The C++ client commits past the message even if that send-back fails. It also starts at the
+/// partition's end if its query for the group's offset times out.
 ///
 /// A connection's *reach* is the offset up to which it was served without a gap, from the group's offset on. A failed
-/// send-back sets a *ceiling* at its message. The node drops offsets beyond either, and *rewinds* a consumer that pulls
-/// there: the response names an earlier offset. A node that forgets both therefore only repeats messages.
-/// `Replay` judges the offsets of a consumer that works on repeated messages.
+/// send-back sets a *ceiling* at its message. The node ignores commits beyond either, and *rewinds* a consumer that
+/// pulls there:
+/// 1. A consumer reads messages 0 to 99, so its reach is 100. Its send-back of message 40 fails: the ceiling is 40.
+/// 2. It pulls at 100, and commits 100. The node ignores the commit.
+/// 3. The node *probes* the consumer until it has finished all its messages (see `Replay`). The client tracks messages
+///    by offset. With two copies of one message at once, it would take both for finished when the first one is.
+/// 4. The node responds with 40 as the next offset, and the consumer gets 40 to 99 again. During this *replay*,
+///    `Replay` decides which commits count.
 ///
-/// A rewind waits until a probe shows that the consumer has finished all its messages. The client tracks a message by
-/// its offset. With two copies at once, it would take both for finished when the first one is.
+/// Reach and ceiling are only in memory. A node that forgets them causes duplicates, but no loss.
 final class Rewinds {
     /// A partition as one user reads it. Other users can neither set nor end its ceiling.
     struct Key: Hashable {
@@ -34,7 +39,7 @@ final class Rewinds {
         /// Replays that have not ended, by the number of the session. Each such session has a reach.
         var replays: [UInt64: Replay] = [:]
         /// Sessions whose next pull must find the end of their replay, because the last attempt has failed.
-        var unasked: Set<UInt64> = []
+        var needsReplayEnd: Set<UInt64> = []
     }
 
     /// Number of partitions that a session keeps even if the node has reached its limit.
@@ -94,13 +99,15 @@ final class Rewinds {
     /// Updates the connection's replay. Call it for each pull, before `allowsCommit` and `check`.
     func onPull(_ pull: PullRequest, _ key: Key, _ grant: ConsumerGrant, by session: RocketMQSession) {
         let position = Replay.position(pull.offset)
-        // A consumer that goes on at a new connection may be in a replay, which its offset need not show.
+        // A consumer that has reconnected may have been rewound on its old connection, so assume that it was.
         let hasMoved = pull.offsetToCommit > 0 && partitions[key]?.reach[session.number] == nil
-        // An offset beyond its own pull is from before a rewind.
+        // A consumer that pulls at 40 but commits 100 was rewound to 40, and still has its offset from before.
         if hasMoved || Replay.position(pull.offsetToCommit) > max(position, 0) {
             beginReplay(from: position, pull, key, grant, session)
         }
-        if hasMoved || partitions[key]?.unasked.remove(session.number) != nil { findReplayEnd(key, grant, session) }
+        if hasMoved || partitions[key]?.needsReplayEnd.remove(session.number) != nil {
+            findReplayEnd(key, grant, session)
+        }
         guard let readers = partitions[key], var replay = readers.replays[session.number],
             position <= reach(key, grant, of: session)
         else { return }
@@ -126,7 +133,7 @@ final class Rewinds {
                 return pause { completion(.success(ceiling)) }
             }
         }
-        // A consumer whose pull has an offset to commit has read before. Under a lock, it has lost nothing on its way.
+        // An orderly consumer holds a lock and makes no send-backs. If it commits, it has skipped nothing.
         let isLocked = isLocked(key, grant)
         if offset <= reach(key, grant, of: session) || isLocked && commits {
             extend(key, of: session, to: offset)
@@ -157,7 +164,8 @@ final class Rewinds {
             from: start, to: end, commit: pull.offsetToCommit, after: readers.replays[session.number])
     }
 
-    /// Lets a replay last to the partition's end, because an earlier rewind hides how far the client has ever read.
+    /// Extends a replay to the partition's end. A reconnected consumer that pulls at 40 may have read up to 100 at
+    /// another node, and this node cannot know that.
     private func findReplayEnd(_ key: Key, _ grant: ConsumerGrant, _ session: RocketMQSession) {
         guard partitions[key]?.replays[session.number] != nil else { return }
         partitions[key]?.replays[session.number]?.awaitEnd()
@@ -167,7 +175,7 @@ final class Rewinds {
             if error == nil, let end = grant.topic.partition(key.partition.partition)?.lastStableOffset {
                 readers.replays[number]?.onEndKnown(end)
             } else {
-                readers.unasked.insert(number)
+                readers.needsReplayEnd.insert(number)
             }
         }
     }
@@ -190,7 +198,8 @@ final class Rewinds {
         probe(pull, completion)
     }
 
-    /// Names a marker as the offset of the next pull. A consumer that has not taken the last one must wait for it.
+    /// Responds with a marker (`Replay.marker`) as the next offset. The client commits the marker only if it has no
+    /// unfinished messages. Repeated probes are `probePause` apart.
     private func probe(_ pull: PullRequest, _ completion: @escaping (Result<Int64?, OperationError>) -> Void) {
         let marker = Replay.marker(at: Replay.position(pull.offset), unlike: pull.offsetToCommit)
         guard pull.isAtMarker else { return completion(.success(marker)) }
@@ -271,7 +280,7 @@ final class Rewinds {
         for key in keys.removeValue(forKey: session.number) ?? [] {
             partitions[key]?.reach[session.number] = nil
             partitions[key]?.replays[session.number] = nil
-            partitions[key]?.unasked.remove(session.number)
+            partitions[key]?.needsReplayEnd.remove(session.number)
             if partitions[key]?.reach.isEmpty == true { partitions[key] = nil }
             count -= 1
         }

@@ -43,7 +43,7 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         guard let machine = workload.leader, let broker = machine.node?.replica.broker else { return }
         if workload.isAudited {
             let retries = workload.plan.settings.compactMap { Broker.retryTopicName(ofGroup: $0.name) }
-            let all = topics + retries + (workload.isCheckingTurns ? [] : [BacklogConsumer.topic])
+            let all = topics + retries + (workload.isCheckingFairness ? [] : [BacklogConsumer.topic])
             return propose(all.compactMap { broker.topicNumber(named: $0) }.map { .topics(.delete($0)) })
         }
         let new = workload.plan.settings.filter { broker.configs[.group($0.name)].isEmpty }

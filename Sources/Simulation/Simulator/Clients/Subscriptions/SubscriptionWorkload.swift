@@ -3,21 +3,30 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Share consumers, gRPC consumers and POP consumers on the topic of the `MixedWorkload`, with their operator.
+/// Simulated consumers that acknowledge single messages: Kafka share groups, and RocketMQ's gRPC and POP consumers.
+/// They read the topic that `MixedWorkload` writes. A run has three phases:
+/// 1. `startClients` gives each group two or three consumers. `SubscriptionAdmin` acts as the operator: it resets
+///    groups and redrives dead letters.
+/// 2. While faults are injected, each group records its deliveries and acks in a `SubscriptionHistory`. `observe` adds
+///    what only the nodes know.
+/// 3. After the faults, `audit` waits until all messages are settled, and checks the histories.
+///
+/// Failures start with the name of the broken rule, such as C1 or I17. `Testing/Simulator.md` lists the rules.
 final class SubscriptionWorkload {
     unowned let mixed: MixedWorkload
     let plan: SubscriptionPlan
     private(set) var groups: [SubscribedGroup] = []
     private(set) lazy var admin = SubscriptionAdmin(self, random.fork())
     private lazy var backlogConsumer = BacklogConsumer(simulation, random.fork())
-    private var changer: ChangingConsumer?
+    /// Consumer that switches between pulling and POP; nil unless the plan has one.
+    private var changingConsumer: ChangingConsumer?
     private var random: SimulationRandom
-    /// Log index of the newest replicated state that any node has had.
+    /// Highest log index that any node has applied so far.
     private var observedIndex: UInt64 = 0
-    /// Whether the history is complete. The operator then deletes the topics.
+    /// True once the consumers have finished. `SubscriptionAdmin` then deletes the topics.
     private(set) var isAudited = false
-    /// Whether the `BacklogConsumer` still needs its topic.
-    private(set) var isCheckingTurns = false
+    /// True while `BacklogConsumer` checks that partitions take turns (C6). Its topic must not be deleted meanwhile.
+    private(set) var isCheckingFairness = false
 
     init(_ mixed: MixedWorkload, plan: SubscriptionPlan) {
         self.mixed = mixed
@@ -34,12 +43,13 @@ final class SubscriptionWorkload {
         for group in groups where !group.hasConsumers {
             for _ in 0..<2 + random.below(2) { group.addConsumer() }
         }
-        guard plan.hasChanger, changer == nil else { return }
-        changer = ChangingConsumer(self, random.fork())
-        changer?.begin()
+        guard plan.hasChanger, changingConsumer == nil else { return }
+        changingConsumer = ChangingConsumer(self, random.fork())
+        changingConsumer?.begin()
     }
 
-    /// The machine that leads, runs, and has the newest state.
+    /// The machine that is leader, is not paused, and has applied `observedIndex`. A deposed leader that is behind does
+    /// not count.
     var leader: Machine? {
         simulation.machines.first { $0.isLeader && !$0.isPaused && $0.node?.replica.appliedIndex == observedIndex }
     }
@@ -57,7 +67,9 @@ final class SubscriptionWorkload {
         return broker.partition(key)?.remoteSegment(holding: place.offset) != nil
     }
 
-    /// Records new subscriptions, if the machine has a newer state than any machine before.
+    /// Copies three facts into each group's history: the largest clock error, the start of its dead-letter topic, and
+    /// the id of its subscription, which a reset changes. Does nothing unless `machine` has applied a new highest
+    /// index.
     func observe(_ machine: Machine) {
         guard let replica = machine.node?.replica, replica.appliedIndex > observedIndex else { return }
         observedIndex = replica.appliedIndex
@@ -75,13 +87,14 @@ final class SubscriptionWorkload {
         }
     }
 
-    /// Waits until the groups have settled everything, checks their histories, and lets the topics be deleted.
+    /// Waits until the groups have settled all messages, and checks their histories. Then waits until the topics are
+    /// deleted, and checks that no subscription state is left.
     func audit() {
-        guard simulation.wait(for: backlog) else { return }
-        if let changer {
-            let missing = { [messages = groups[0].history.messages] in changer.missing(of: messages) }
+        guard simulation.wait(for: unfinishedWork) else { return }
+        if let changingConsumer {
+            let missing = { [messages = groups[0].history.messages] in changingConsumer.missing(of: messages) }
             guard simulation.wait(for: { missing().first }, backlog: { missing().count }) else { return }
-            changer.stop()
+            changingConsumer.stop()
         }
         isAudited = true
         for group in groups {
@@ -89,9 +102,9 @@ final class SubscriptionWorkload {
             if let wrong = group.history.audit() { return simulation.fail(wrong) }
             simulation.coverage[.subscriptionReset] += group.history.subscriptions.count - 1
         }
-        isCheckingTurns = plan.checksTurns
-        if isCheckingTurns { backlogConsumer.run() }
-        isCheckingTurns = false
+        isCheckingFairness = plan.checksTurns
+        if isCheckingFairness { backlogConsumer.run() }
+        isCheckingFairness = false
         guard simulation.violation == nil else { return }
         _ = simulation.wait {
             let broker = leader?.node?.replica.broker
@@ -100,7 +113,9 @@ final class SubscriptionWorkload {
         }
     }
 
-    private func backlog() -> String? {
+    /// Describes the first thing that `audit` still waits for, such as "C1: message 0/17 of billing stays unsettled";
+    /// nil if there is none. The text becomes the run's failure if the wait times out.
+    private func unfinishedWork() -> String? {
         guard let broker = leader?.node?.replica.broker else { return "I17: no node leads" }
         if admin.isRedriving { return "I17: a redrive does not end" }
         if simulation.plan.hasRemoteSegments, admin.isResetting { return "I17: a reset does not end" }
