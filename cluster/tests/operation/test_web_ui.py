@@ -123,10 +123,10 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
         views = {
             "overview": [
                 (".verdict.ok", f"Node {leader.number} has been leader"),
-                ("tr", f"Node {leader.number}", "Leader"),
+                ("tr", f"Node {leader.number}", "leader"),
             ],
             "topics": [("tr", re.compile(f"^orders1{ORDERS}"))],
-            "topic?name=orders": [("tr", "key-119", '{"order": 119}')],
+            "topic?name=orders": [("tr", "key-119", '{"order": 119}'), (".figures div", "Quorum2 of 3")],
             "topic?name=orders&tab=partitions": [("tr", re.compile(f"^00{ORDERS}{ORDERS}.*3 of 3"))],
             "topic?name=orders&tab=traffic": [(".chart", "Bytes per second")],
             "topic?name=orders&tab=groups": [("tr", "billing", "100")],
@@ -151,6 +151,26 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
             tab.page.set_viewport_size({"width": 360, "height": 740})
             assert tab.page.evaluate("document.documentElement.scrollWidth") <= 360, view
             tab.page.set_viewport_size(size)
+
+
+def test_a_phone_shows_the_whole_menu_and_the_whole_partition_selector(cluster, tab):
+    create_topic(kafka_ports(cluster), "parts", 3)
+    wait_applied(cluster)
+    size = tab.page.viewport_size
+    tab.page.set_viewport_size({"width": 360, "height": 740})
+    try:
+        tab.open(cluster.leader(), "topic?name=parts")
+        selector = tab.sees(".finder select", "All partitions")
+        width = selector.bounding_box()["width"]
+        assert width >= selector.evaluate("list => (list.style = 'flex: none; width: auto', list.clientWidth)")
+        menu = tab.page.get_by_role("navigation", name="Views")
+        assert menu.evaluate("menu => menu.scrollWidth <= menu.clientWidth")
+        for name in ("Exchanges", "Users"):
+            menu.get_by_role("link", name=name).click()
+            tab.sees("h1", name)
+            tab.sees(".side [aria-current]", name)
+    finally:
+        tab.page.set_viewport_size(size)
 
 
 def test_the_overview_shows_the_age_of_the_last_backup(cluster, tab):
@@ -528,6 +548,8 @@ def test_leadership_is_handed_over_and_nodes_die_while_the_web_ui_is_open(cluste
     old.kill()
     tab.sees(".verdict.warning", f"Node {old.number} is not responding", "One more failure", "cluster remove")
     tab.sees("tr", f"Node {old.number}", old.bootstrap, "No response since")
+    table = tab.sees(".scroll", "No response since", "Cannot reach node", "Make leader")
+    assert table.evaluate("table => table.scrollWidth <= table.clientWidth")
     tab.open(own, "trace?topic=orders&offset=7")
     tab.sees(".copies li", f"Node {old.number}", "no response")
 

@@ -5,7 +5,7 @@ import re
 import confluent_kafka
 import pytest
 
-from holdfast_cluster.browser import chromium
+from holdfast_cluster.browser import chromium, expect
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
 from holdfast_cluster.testing.api_client import Api
@@ -83,6 +83,13 @@ def test_unroutable_messages_are_explained_and_muted(cluster, tab, amqp):
     queue = amqp.bound_queue(exchange := amqp.exchange("topic"), "order.#")
     amqp.publish("odrer.paid", b"1", b"2", exchange=exchange)
     show(tab, cluster, "overview", ".verdict.warning", "dropped 2 messages", "odrer.paid")
+    for view in ("exchanges", f"exchange?name={exchange}"):
+        show(tab, cluster, view, ".banner .warning", "odrer.paid")
+    for view, title in (("topics", "Topics"), ("queues", "Queues"), ("exchange?name=amq.topic", "amq.topic")):
+        show(tab, cluster, view, "h1", title)
+        tab.sees("nav .dot.warning")
+        expect(tab.page.locator(".banner")).to_be_empty()
+    show(tab, cluster, "overview", ".verdict.warning", "odrer.paid")
     tab.press(f"Mute: Exchange {exchange}")
     tab.answer("Mute")
     tab.sees(".verdict.ok")

@@ -5,7 +5,7 @@ import { channelsView, connectionsView } from "./connections.js";
 import { doctorView } from "./doctor.js";
 import { h, patch } from "./dom.js";
 import { exchangesView, exchangeView } from "./exchanges.js";
-import { brief, clock, sentence } from "./format.js";
+import { brief, clock, count, printable, sentence } from "./format.js";
 import { groupsView, groupView } from "./groups.js";
 import { icon } from "./icons.js";
 import { limitsView } from "./limits.js";
@@ -28,20 +28,25 @@ const SECTIONS = [
   { id: "topics", label: "Topics", views: { topics: topicsView, topic: topicView } },
   {
     id: "queues", label: "Queues",
-    views: {
-      queues: queuesView, queue: queueView, exchanges: exchangesView, exchange: exchangeView, policies: policiesView,
-      vhosts: vhostsView, muted: mutedView,
-    },
+    views: { queues: queuesView, queue: queueView, policies: policiesView, vhosts: vhostsView, muted: mutedView },
   },
+  { id: "exchanges", label: "Exchanges", views: { exchanges: exchangesView, exchange: exchangeView } },
   { id: "groups", label: "Groups", views: { groups: groupsView, group: groupView } },
   { id: "pending", label: "Pending", views: { pending: pendingView } },
-  {
-    id: "connections", label: "Connections",
-    views: { connections: connectionsView, channels: channelsView, users: usersView, limits: limitsView },
-  },
+  { id: "connections", label: "Connections", views: { connections: connectionsView, channels: channelsView } },
+  { id: "users", label: "Users", views: { users: usersView, limits: limitsView } },
   { id: "trace", label: "Trace", views: { trace: traceView } },
   { id: "doctor", label: "Doctor", views: { doctor: doctorView } },
 ];
+
+// The view that lists the subjects of alarms, by their kind. A view with the kind's name shows one subject.
+const LISTS = { topic: "topics", queue: "queues", exchange: "exchanges", group: "groups", transaction: "pending" };
+// Further views to which an alarm applies, by its code.
+const VIEW_OF_ALARM = {
+  "more-queues": "queues", "group-at-limit": "groups", "group-dead-letters-blocked": "groups",
+  "half-messages-parked": "pending", "half-messages-full": "pending", "pending-message-refused": "pending",
+  "delayed-message-waits": "pending", "quota-used-up": "limits",
+};
 
 const root = document.documentElement;
 const focusMain = () => document.querySelector("main").focus({ preventScroll: true });
@@ -57,7 +62,7 @@ function draw() {
     button("Skip to content", focusMain, { look: "skip" }),
     side(section, overview),
     h("main", { tabindex: "-1" },
-      h("div.view.banner", { role: "alert" }, banner(view, overview)),
+      h("div.view.banner", { role: "alert" }, banner(route(), overview)),
       h("div.view", { key: place, class: overview.problem && overview.data && "stale" },
         content(section?.views[view], overview))),
   ]);
@@ -86,13 +91,27 @@ function content(view, overview) {
   return overview.data ? view(overview.data, Boolean(overview.problem)) : loaded(overview);
 }
 
-/** Problems that every view must show. */
-function banner(view, { data, problem }) {
+/** Whether an alarm concerns a view. An alarm about the queue "jobs" concerns that queue, and the list of queues. */
+function concerns({ code, subject }, { view, name, vhost = "/" }) {
+  if (VIEW_OF_ALARM[code] === view) return true;
+  if (!subject) return false;
+  return view === LISTS[subject.kind]
+    || (view === subject.kind && name === subject.name && vhost === (subject.vhost ?? "/"));
+}
+
+/** Every view shows an outage. Other alarms appear only on the views that they concern, and on the overview. */
+function banner(place, { data, problem }) {
   if (!data) return null;
   if (problem) return connectionLost(data, problem);
-  if (data.health === "green" || view === "overview") return null;
-  const doubt = !data.fromLeader && `This is what node ${data.node} knows, which may be out of date.`;
-  return callout(toneOf(data), data.summary, doubt, h("a", { href: link("overview") }, "Details"));
+  if (data.health === "green" || place.view === "overview") return null;
+  const details = h("a", { href: link("overview") }, "Details");
+  if (data.health === "red" || !data.fromLeader) {
+    const doubt = !data.fromLeader && `This is what node ${data.node} knows, which may be out of date.`;
+    return callout(toneOf(data), data.summary, doubt, details);
+  }
+  const [first, ...others] = data.alarms.filter((alarm) => concerns(alarm, place));
+  return first && callout("warning", printable(first.text), others.length > 0 && `And ${count(others.length)} more.`,
+    details);
 }
 
 /** Address of the web UI on `node`. A port that listens on all addresses is reached by the host that its peers use. */
@@ -122,11 +141,14 @@ function side(section, { data, problem }) {
     setToken(null);
   };
   const tally = (id) => !problem && data?.counts[id] != null && h("span.tally", brief(data.counts[id]));
+  const alarmDot = !problem && data && data.health !== "green"
+    && h("span.dot", { class: toneOf(data), role: "img", "aria-label": "has alarms" });
   return h("header.side",
     h("a.brand", { href: link("overview"), title: data && `Cluster ${data.cluster}` }, icon("anchor"),
       h("span", h("strong", "Holdfast"), data && h("small", `${data.cluster.slice(0, 8)} · node ${data.servedBy}`))),
     h("nav", { "aria-label": "Views" }, SECTIONS.map(({ id, label }) =>
-      h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label, tally(id)))),
+      h("a.entry", { href: link(id), "aria-current": id === section?.id && "page" }, icon(id), label, tally(id),
+        id === "overview" && alarmDot))),
     h("div.tools",
       user() ? tool("unlocked", `Log out ${user()}`, forget)
         : token() ? tool("unlocked", `Forget ${hasAdminToken() ? "admin" : "read"} token`, forget)

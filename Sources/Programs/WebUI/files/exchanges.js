@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { count, plural, printable } from "./format.js";
 import {
   amount, badge, card, empty, facts, field, heading, listing, loaded, members, muted, PAGE_ROWS, pageOfRows, pager,
-  queueTabs, state, submitted, table,
+  state, submitted, table,
 } from "./parts.js";
 import { changed, exchangeLink, go, link, queueLink, route } from "./route.js";
 
@@ -30,7 +30,6 @@ export function exchangesView() {
   const below = answer.data && `${plural(answer.data.exchangeCount, "exchange")} in virtual host ${printable(vhost)}`;
   return [
     heading({ title: "Exchanges", below }, hostChooser(vhost, hosts)),
-    queueTabs(),
     loaded(answer, (data) => listing({
       what: "exchanges", total: data.exchangeCount, rows: data.exchanges, key: (row) => row.name, leads: true,
       columns: [

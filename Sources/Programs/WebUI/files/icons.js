@@ -9,6 +9,8 @@ const PATHS = {
   overview: "M3 12h4l3-7 4 14 3-7h4",
   topics: "M12 4l9 4.5-9 4.5-9-4.5zM3 12.5l9 4.5 9-4.5M3 16.5l9 4.5 9-4.5",
   queues: "M4 6v12M9 6v12M14 6v12M18 9l3 3-3 3",
+  exchanges: "M3 12h6l6-6h6M9 12l6 6h6M18 3l3 3-3 3M18 15l3 3-3 3",
+  users: `${circle(12, 8, 4)}M5 20.5c0-4 3-6 7-6s7 2 7 6`,
   groups: `${circle(9, 8, 3.5)}M3 20c0-3.5 2.5-5.5 6-5.5s6 2 6 5.5M16 5c3 1 3 5 0 6M18 15c2 .8 3 2.5 3 5`,
   connections: "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3",
   trace: `${circle(6, 18, 2.5)}${circle(18, 6, 2.5)}M8.5 18H16a3 3 0 0 0 0-6H8a3 3 0 0 1 0-6h7.5`,

@@ -4,7 +4,7 @@ import { poll, token } from "./api.js";
 import { bar } from "./chart.js";
 import { h } from "./dom.js";
 import { bytes, count, printable, UNKNOWN } from "./format.js";
-import { amount, callout, clientTabs, heading, loaded, muted, table } from "./parts.js";
+import { amount, callout, heading, loaded, muted, table, userTabs } from "./parts.js";
 import { unlockButtons } from "./question.js";
 
 const formatOf = ({ unit }) => (unit === "bytes" ? bytes : count);
@@ -21,8 +21,9 @@ function largestUser(row) {
 }
 
 export const limitsView = () => [
-  heading({ title: "Limits", below: "A user may use at most as much as remains free" }, !token() && unlockButtons()),
-  clientTabs(),
+  heading({ title: "Limits", below: "Each user's quota is half of what the other users leave free" },
+    !token() && unlockButtons()),
+  userTabs(),
   loaded(poll("limits"), ({ limits, missing }) => [
     missing.length > 0
       && callout("warning", "Some usage may be missing.", `No response from node ${missing.join(", ")}.`),

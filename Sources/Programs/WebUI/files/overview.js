@@ -156,9 +156,9 @@ function condition(node) {
 
 function role({ reachable, role, voter }) {
   if (!reachable) return muted(UNKNOWN);
-  if (role === "leader") return badge("Leader", "blue");
-  if (!voter) return badge("Learner", "violet");
-  return role === "follower" ? badge("Follower") : badge("Candidate", "warning");
+  if (role === "leader") return badge("leader", "blue");
+  if (!voter) return badge("learner", "violet");
+  return role === "follower" ? badge("follower") : badge("candidate", "warning");
 }
 
 function lag({ lag, lagMilliseconds, inSync, copy }) {
@@ -199,11 +199,15 @@ function nodes({ nodes, leader }) {
       "The nodes are running a development build, which is slow. For the fast one: ",
       h("code", "cluster/down; cluster/up --release"))),
     h("div.wide-only", table([
-      { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
-      { title: "State", cell: condition },
+      { title: "Node", look: "folds", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
+      { title: "State", look: "folds", cell: condition },
       { title: "Role", cell: role },
-      { title: "Lag", hint: "Time since the first entry missing from the node's disk was committed", cell: lag },
-      nodes.length > 1 && { title: "Peers", hint: "A peer is unreachable after two seconds without data", cell: peers },
+      {
+        title: "Lag", hint: "Time since the first entry missing from the node's disk was committed", look: "folds",
+        cell: lag,
+      },
+      nodes.length > 1
+        && { title: "Peers", hint: "A peer is unreachable after two seconds without data", look: "folds", cell: peers },
       { title: "Disk used", cell: disk },
       versions.length > 1 && { title: "Version", cell: (node) => node.version ?? UNKNOWN },
       { title: "Memory", look: "number", cell: (node) => amount(node.resident, bytes) },

@@ -104,10 +104,11 @@ const viewTabs = (labels) => h("nav.tabs", { "aria-label": "Sections" }, Object.
   h("a", { href: link(view), "aria-current": view === route().view && "page" }, label)));
 
 export const queueTabs = () =>
-  viewTabs({ queues: "Queues", exchanges: "Exchanges", policies: "Policies", vhosts: "Virtual hosts", muted: "Muted" });
+  viewTabs({ queues: "Queues", policies: "Policies", vhosts: "Virtual hosts", muted: "Muted" });
 
-export const clientTabs = () =>
-  viewTabs({ connections: "Connections", channels: "AMQP channels", users: "Users", limits: "Limits" });
+export const clientTabs = () => viewTabs({ connections: "Connections", channels: "AMQP channels" });
+
+export const userTabs = () => viewTabs({ users: "Users", limits: "Limits" });
 
 /** The members of an object, one on each line. */
 export const members = (object) => (Object.keys(object).length

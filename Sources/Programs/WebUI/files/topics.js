@@ -25,6 +25,9 @@ const badges = (topic) => [topic.internal && badge("internal"), topic.compacted 
   topic.shards?.length > 1 && badge(`spread: shards ${topic.shards.join(", ")}`, "blue")];
 const isTiered = (topic) => topic.remoteBytes !== null;
 const REMOTE_SIZE = { title: "In the bucket", look: "number", cell: (row) => amount(row.remoteBytes ?? 0, bytes) };
+/** Nodes that must have a record before acks=all confirms it, as in "2 of 3". */
+const quorum = ({ copies, partitions: [first] }) => (first ? `${copies} of ${first.replicas.length}` : count(copies));
+
 const sizes = (topic) => (isTiered(topic)
   ? [["On each node", bytes(topic.bytes)], ["Only in the bucket", bytes(topic.remoteBytes)]]
   : [["Size", bytes(topic.bytes)]]);
@@ -69,7 +72,7 @@ export function topicView() {
     ]),
     loaded(answer, (topic) => [
       figures(["Messages", count(topic.records)], ...sizes(topic), ["Retention", retention(topic)],
-        ["Confirmed on", plural(topic.copies, "node")], ["In", flowIn(topic, topic)],
+        ["Quorum", quorum(topic)], ["In", flowIn(topic, topic)],
         ["Out", flowOut(topic, topic)]),
       dedupFigures(topic),
       topic.heldBy && holder(topic.heldBy),

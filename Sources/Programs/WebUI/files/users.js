@@ -2,8 +2,8 @@
 
 import { poll, token } from "./api.js";
 import { h } from "./dom.js";
-import { printable } from "./format.js";
-import { badge, callout, clientTabs, empty, heading, loaded, muted, PAGE_ROWS, pagedTable } from "./parts.js";
+import { count, printable } from "./format.js";
+import { badge, callout, empty, heading, loaded, muted, PAGE_ROWS, pagedTable, userTabs } from "./parts.js";
 import { unlockButtons } from "./question.js";
 import { route } from "./route.js";
 
@@ -18,13 +18,13 @@ const rule = ({ deny, operation, type, name, prefix, host }) => h("div", `${deny
 function allowed({ superUser, permissions, acls, aclCount }) {
   if (superUser) return "all, as a super user";
   if (!permissions.length && !aclCount) return muted("none by name");
-  return [permissions.map(permission), acls.map(rule), aclCount > acls.length && muted(`of ${aclCount} rules`)];
+  return [permissions.map(permission), acls.map(rule), aclCount > acls.length && muted(`of ${count(aclCount)} rules`)];
 }
 
 export const usersView = () => [
   heading({ title: "Users", below: "Virtual host permissions are for AMQP; access rules are for all protocols" },
     !token() && unlockButtons()),
-  clientTabs(),
+  userTabs(),
   loaded(poll("users", { start: route().start, limit: PAGE_ROWS }), ({ total, users, authorization }) => [
     total > 0 && !authorization
       && callout("warning", "Permissions are not checked.", "The setting authorization is off."),
