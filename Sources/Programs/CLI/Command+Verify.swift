@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
 import HoldfastPorts
@@ -94,7 +95,7 @@ extension Command {
     private static func describe(_ summary: LogVerifier.Summary) -> String {
         let digits = String(summary.chain, radix: 16)
         let chain = String(repeating: "0", count: 16 - digits.count) + digits
-        return "\(summary.entryCount) entries (\(summary.firstIndex) to \(summary.lastIndex)), "
-            + "\(summary.segmentCount) segments, \(summary.snapshotCount) snapshots, chain checksum \(chain)"
+        return "\(summary.entryCount.grouped) entries (\(summary.firstIndex) to \(summary.lastIndex)), "
+            + "\(summary.segmentCount.grouped) segments, \(summary.snapshotCount) snapshots, chain checksum \(chain)"
     }
 }

@@ -5,25 +5,23 @@ import HoldfastReports
 /// Text of `holdfast spool status`, made from the member "spool" of `/status`.
 enum SpoolText {
     static func page(_ spool: Report<SpoolFields>) -> String {
-        func count(_ value: Int64) -> String { NumberText.grouped(Int(value)) }
         func size(_ value: Int64) -> String { NumberText.bytes(value) }
         let refused = spool.refused
         guard let backlog = spool.backlog else { return "the spool is starting, and its backlog is not known yet\n" }
         var rows = [["cluster", state(spool) + (spool.cluster.map { " (id \($0))" } ?? "")]]
         rows += spool.problems.map { ["problem", $0] }
         rows.append(["acknowledged by", acknowledgement(spool)])
-        rows.append(["backlog", "\(count(backlog.records)) records, \(size(backlog.bytes))"])
+        rows.append(["backlog", "\(backlog.records.grouped) records, \(size(backlog.bytes))"])
         if backlog.records != 0 {
-            let seconds = backlog.oldestMs.converted(from: .milliseconds, to: .seconds)
-            rows.append(["oldest", duration(seconds)])
-            let estimate = spool.secondsUntilEmpty.map(duration)
+            rows.append(["oldest", Duration.milliseconds(backlog.oldestMs).readable])
+            let estimate = spool.secondsUntilEmpty.map { Duration.seconds($0).readable }
             rows.append(["empty in", estimate ?? "unknown: the backlog is not shrinking"])
         }
-        rows.append(["delivering", "\(count(spool.recordsPerSecond)) records per second"])
+        rows.append(["delivering", "\(spool.recordsPerSecond.grouped) records per second"])
         let fullness = spool.full ? "; FULL: producers are refused and will retry" : ""
         rows.append(["files", "\(size(spool.logBytes)) of \(size(spool.maxBytes))\(fullness)"])
         let location = refused.records == 0 ? "" : ", in the spool's topic \(refused.topic)"
-        rows.append(["refused", "\(count(refused.records)) records\(location)"])
+        rows.append(["refused", "\(refused.records.grouped) records\(location)"])
         if let reason = refused.lastReason { rows.append(["last refusal", reason]) }
         if refused.records != 0 {
             let location = "\(refused.topic) --bootstrap \(spool.listen)"
@@ -45,13 +43,5 @@ enum SpoolText {
         }
         let end = spool.through ? ", until the spool has caught up" : ""
         return "this machine's disk alone (fsynced)\(end)"
-    }
-
-    private static func duration(_ seconds: Int64) -> String {
-        if seconds < 120 { return "\(seconds) s" }
-        let minutes = seconds.converted(from: .seconds, to: .minutes)
-        let hours = minutes.converted(from: .minutes, to: .hours)
-        if hours < 2 { return "\(minutes) min" }
-        return "\(hours) h \(minutes - hours.converted(from: .hours, to: .minutes)) min"
     }
 }

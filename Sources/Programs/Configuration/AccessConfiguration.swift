@@ -71,7 +71,7 @@ package struct AccessConfiguration: Sendable {
             "plain-listener=true opens kafka-listen, "
             + "amqp-authentication=false and rocketmq-authentication=false open those ports"
         logger.info(
-            "ports authenticate their clients", ["exceptions": ways + ", and admin-open-reads=true opens /metrics"])
+            "authentication enabled", ["exceptions": ways + ", and admin-open-reads=true opens /metrics"])
     }
 
     /// Listeners of all protocols.

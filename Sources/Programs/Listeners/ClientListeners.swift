@@ -221,17 +221,9 @@ package final class ClientListeners {
         let filesPerClient = 2 * (1 + 2 * securePorts)
         let limit = min(wanted, openFiles / filesPerClient)
         if limit == wanted { return (limit, nil) }
-        let clients = "limited to \(grouped(limit)) clients, not \(grouped(wanted))"
-        let files = "raise the open file limit from \(grouped(openFiles)) to \(grouped(wanted * filesPerClient))"
+        let clients = "limited to \(limit.grouped) clients, not \(wanted.grouped)"
+        let files = "raise the open file limit from \(openFiles.grouped) to \((wanted * filesPerClient).grouped)"
         return (limit, "\(clients): \(files) (ulimit -n)")
-    }
-
-    /// Decimal digits of a positive number in groups of three, for example "10,000".
-    private static func grouped(_ number: Int) -> String {
-        let thousand = 1000
-        if number < thousand { return "\(number)" }
-        let last = String(thousand + number % thousand).dropFirst()
-        return "\(grouped(number / thousand)),\(last)"
     }
 
     /// Number of open sockets on the ports that share `maximumConnections`.

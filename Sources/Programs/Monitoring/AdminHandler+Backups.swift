@@ -25,7 +25,7 @@ extension AdminHandler {
         let text =
             backupAge == nil
             ? "This cluster has no backup yet."
-            : "The last backup is older than \(context.configuration.backupHours) h."
+            : "The last backup is older than \(Duration.hours(context.configuration.backupHours).readable)."
         return [Alarm(code: .backupOverdue, text: text, advice: "Check the job that runs 'holdfast backup'.")]
     }
 

@@ -54,6 +54,7 @@ extension AdminHandler {
         let settings = replica.settings.backup
         var alarms: [Alarm] = []
         if let age = backup.age, age >= settings.alarmAge {
+            let behind = Duration.seconds(continuousBackupAge ?? 0)
             let cause =
                 backup.failure.map { "The last error was: \($0)." }
                 ?? (timeline.exposedSinceMs == nil
@@ -61,7 +62,7 @@ extension AdminHandler {
             alarms.append(
                 Alarm(
                     code: .backupBehind,
-                    text: "The changes of the last \(continuousBackupAge ?? 0) s cannot be restored from the bucket.",
+                    text: "The changes of the last \(behind.readable) cannot be restored from the bucket.",
                     advice: cause + " Check the bucket, and the network to it."))
         }
         let advice = "'holdfast backup list' shows what can be restored."

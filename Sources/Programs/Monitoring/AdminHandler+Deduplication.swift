@@ -21,7 +21,7 @@ extension AdminHandler {
         let others = broker.dedup.shortenedCount - 1
         let text =
             "The memory limit has shortened the deduplication window of '\(name)'"
-            + (others > 0 ? " and \(others) more" : "") + ", so a late duplicate will be stored again."
+            + (others > 0 ? " and \(others.grouped) more" : "") + ", so a late duplicate will be stored again."
         let advice = "Raise dedup-bytes on all nodes, or lower \(DedupSettings.windowName)."
         return [
             Alarm(code: .dedupWindowShortened, subject: .init(kind: .topic, name: name), text: text, advice: advice)

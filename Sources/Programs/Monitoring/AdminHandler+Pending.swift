@@ -33,7 +33,7 @@ extension AdminHandler {
         if counts.parked > 0 {
             raise(
                 .halfMessagesParked,
-                "\(counts.parked == 1 ? "1 half message is" : "\(counts.parked) half messages are") parked "
+                "\(counts.parked == 1 ? "1 half message is" : "\(counts.parked.grouped) half messages are") parked "
                     + "because no producer committed or rolled back in time.",
                 "Run 'holdfast half list --parked'. Look each transaction up in the producer's database, and run "
                     + "'holdfast half commit', or 'holdfast half rollback' to discard the message.")
@@ -42,7 +42,7 @@ extension AdminHandler {
         if counts.open >= replica.quotas.limits[.halfMessages] / 2 {
             raise(
                 .halfMessagesFull,
-                "\(counts.open) half messages are open, so the users with the most may be refused new ones.",
+                "\(counts.open.grouped) half messages are open, so the users with the most may be refused new ones.",
                 "Run 'holdfast half list', and start the producers of the groups that it lists.")
         }
         for (topic, reason) in refusals(counts) {

@@ -69,7 +69,7 @@ extension AdminHandler {
         let counts = replica.broker.boundedCounts.filter { replica.isLeader && $0.isNearlyFull }.map {
             Alarm(
                 code: .quotaUsedUp, node: localID,
-                text: "The cluster has used 90% of the limit '\($0.name)', which is \($0.limit).",
+                text: "The cluster has used 90% of the limit '\($0.name)', which is \($0.limit.grouped).",
                 advice: "Fix the clients that keep creating more. \(Self.removalAdvice)")
         }
         return tables + counts + (hasDiskAlarm ? [disk] : [])

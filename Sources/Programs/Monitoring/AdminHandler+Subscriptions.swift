@@ -18,7 +18,7 @@ extension AdminHandler {
             guard let id = ids.min(), let first = broker.subscriptions[id] else { return [] }
             let text =
                 "Group '\(first.group)' in topic '\(broker.name(ofTopic: first.topic) ?? "")' \(problem)."
-                + (ids.count > 1 ? " Other subscriptions with this alarm: \(ids.count - 1)." : "")
+                + (ids.count > 1 ? " Other subscriptions with this alarm: \((ids.count - 1).grouped)." : "")
             return [Alarm(code: code, subject: .init(kind: .group, name: first.group), text: text, advice: advice)]
         }
         return alarm(

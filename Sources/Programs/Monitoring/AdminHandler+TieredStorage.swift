@@ -46,7 +46,8 @@ extension AdminHandler {
                     advice: "Fix the bucket before the disks fill up. The records stay on the disks until then."))
         }
         if let name = tiering.missing {
-            let others = tiering.missingCount > 1 ? " and \(tiering.missingCount - 1) more remote segments" : ""
+            let others =
+                tiering.missingCount > 1 ? " and \((tiering.missingCount - 1).grouped) more remote segments" : ""
             alarms.append(
                 Alarm(
                     code: .remoteSegmentMissing, level: .red,

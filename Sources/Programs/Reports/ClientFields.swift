@@ -9,7 +9,7 @@ package enum ConnectionFields {
     package static var client: Field<String> { Field() }
     package static var user: Field<String> { Field() }
     package static var host: Field<String> { Field() }
-    package static var count: Field<Int64> { Field() }
+    package static var count: Field<Int64> { Field(isCount: true) }
     package static var since: Field<Int64> { Field() }
     package static var bytesIn: Field<Int64> { Field() }
     package static var bytesOut: Field<Int64> { Field() }
@@ -24,10 +24,10 @@ package enum ChannelFields {
     package static var client: Field<String> { Field() }
     package static var user: Field<String> { Field() }
     package static var vhost: Field<String> { Field() }
-    package static var prefetch: Field<Int64> { Field() }
-    package static var globalPrefetch: Field<Int64> { Field() }
-    package static var unacked: Field<Int64> { Field() }
-    package static var consumers: Field<Int64> { Field() }
+    package static var prefetch: Field<Int64> { Field(isCount: true) }
+    package static var globalPrefetch: Field<Int64> { Field(isCount: true) }
+    package static var unacked: Field<Int64> { Field(isCount: true) }
+    package static var consumers: Field<Int64> { Field(isCount: true) }
     package static var queues: Field<[String]> { Field() }
     package static var confirms: Field<Bool> { Field() }
     package static var transactional: Field<Bool> { Field() }

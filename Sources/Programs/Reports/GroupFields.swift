@@ -5,18 +5,18 @@ package protocol GroupSummaryFields {}
 
 extension GroupSummaryFields {
     package static var name: Field<String> { Field() }
-    package static var lag: Field<Int64?> { Field() }
+    package static var lag: Field<Int64?> { Field(isCount: true) }
     /// Absent, like the next two fields, if the group's protocol has no retries.
-    package static var retries: Field<Int64?> { Field() }
-    package static var deadLetters: Field<Int64?> { Field() }
+    package static var retries: Field<Int64?> { Field(isCount: true) }
+    package static var deadLetters: Field<Int64?> { Field(isCount: true) }
     package static var deadLetterTopic: Field<String?> { Field() }
 }
 
 /// A group in `/status`.
 package enum GroupStatusFields: GroupSummaryFields {
     package static var generation: Field<Int64> { Field() }
-    package static var members: Field<Int64> { Field() }
-    package static var partitions: Field<Int64> { Field() }
+    package static var members: Field<Int64> { Field(isCount: true) }
+    package static var partitions: Field<Int64> { Field(isCount: true) }
 }
 
 /// Fields of a group in both its row and its description.
@@ -34,8 +34,8 @@ extension GroupStateFields {
 
 /// A row of `/groups`.
 package enum GroupRowFields: GroupStateFields {
-    package static var members: Field<Int64> { Field() }
-    package static var partitions: Field<Int64> { Field() }
+    package static var members: Field<Int64> { Field(isCount: true) }
+    package static var partitions: Field<Int64> { Field(isCount: true) }
     package static var topics: Field<[String]> { Field() }
 }
 
@@ -72,7 +72,7 @@ package enum GroupPartitionFields {
     package static var partition: Field<Int64> { Field() }
     package static var committed: Field<Int64?> { Field() }
     package static var end: Field<Int64> { Field() }
-    package static var lag: Field<Int64?> { Field() }
+    package static var lag: Field<Int64?> { Field(isCount: true) }
     package static var lagMilliseconds: Field<Int64?> { Field() }
     package static var committedAt: Field<Int64?> { Field() }
     package static var shared: Field<Report<SubscriptionFields>?> { Field() }
@@ -82,12 +82,12 @@ package enum GroupPartitionFields {
 
 /// Messages of a group whose members share partitions.
 package enum SubscriptionFields {
-    package static var backlog: Field<Int64> { Field() }
-    package static var inFlight: Field<Int64> { Field() }
-    package static var retrying: Field<Int64> { Field() }
-    package static var deadPending: Field<Int64> { Field() }
-    package static var filtered: Field<Int64> { Field() }
-    package static var deleted: Field<Int64> { Field() }
+    package static var backlog: Field<Int64> { Field(isCount: true) }
+    package static var inFlight: Field<Int64> { Field(isCount: true) }
+    package static var retrying: Field<Int64> { Field(isCount: true) }
+    package static var deadPending: Field<Int64> { Field(isCount: true) }
+    package static var filtered: Field<Int64> { Field(isCount: true) }
+    package static var deleted: Field<Int64> { Field(isCount: true) }
     package static var atLimit: Field<Bool> { Field() }
     package static var deadLetterProblem: Field<String?> { Field() }
 }
@@ -107,20 +107,20 @@ package enum MessageCountFields {
     package static var level: Field<String> { Field() }
     package static var late: Field<Bool> { Field() }
     package static var blocker: Field<Report<BlockerFields>?> { Field() }
-    package static var stored: Field<Int64> { Field() }
-    package static var done: Field<Int64> { Field() }
-    package static var backlog: Field<Int64> { Field() }
-    package static var inFlight: Field<Int64> { Field() }
-    package static var retrying: Field<Int64> { Field() }
-    package static var deadPending: Field<Int64> { Field() }
-    package static var pending: Field<Int64> { Field() }
-    package static var dead: Field<Int64> { Field() }
-    package static var dropped: Field<Int64> { Field() }
-    package static var missed: Field<Int64> { Field() }
-    package static var skipped: Field<Int64> { Field() }
-    package static var unverified: Field<Int64> { Field() }
-    package static var autoAcked: Field<Int64> { Field() }
-    package static var refused: Field<Int64> { Field() }
+    package static var stored: Field<Int64> { Field(isCount: true) }
+    package static var done: Field<Int64> { Field(isCount: true) }
+    package static var backlog: Field<Int64> { Field(isCount: true) }
+    package static var inFlight: Field<Int64> { Field(isCount: true) }
+    package static var retrying: Field<Int64> { Field(isCount: true) }
+    package static var deadPending: Field<Int64> { Field(isCount: true) }
+    package static var pending: Field<Int64> { Field(isCount: true) }
+    package static var dead: Field<Int64> { Field(isCount: true) }
+    package static var dropped: Field<Int64> { Field(isCount: true) }
+    package static var missed: Field<Int64> { Field(isCount: true) }
+    package static var skipped: Field<Int64> { Field(isCount: true) }
+    package static var unverified: Field<Int64> { Field(isCount: true) }
+    package static var autoAcked: Field<Int64> { Field(isCount: true) }
+    package static var refused: Field<Int64> { Field(isCount: true) }
     package static var drops: Field<JSONValue> { Field() }
 }
 

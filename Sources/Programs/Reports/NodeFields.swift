@@ -111,9 +111,9 @@ package enum CopyFields {
 /// A topic in `/status`.
 package enum TopicStatusFields {
     package static var name: Field<String> { Field() }
-    package static var partitions: Field<Int64> { Field() }
-    package static var records: Field<Int64> { Field() }
-    package static var bytes: Field<Int64> { Field() }
+    package static var partitions: Field<Int64> { Field(isCount: true) }
+    package static var records: Field<Int64> { Field(isCount: true) }
+    package static var bytes: Field<Int64> { Field(isCount: true) }
     package static var copies: Field<Int64> { Field() }
     package static var leaderAcks: Field<Bool> { Field() }
     package static var flush: Field<String> { Field() }
@@ -149,7 +149,7 @@ package enum ShardFields {
     package static var leader: Field<Int64?> { Field() }
     package static var nodes: Field<Int64?> { Field() }
     package static var working: Field<Int64?> { Field() }
-    package static var topics: Field<Int64?> { Field() }
+    package static var topics: Field<Int64?> { Field(isCount: true) }
     package static var admin: Field<[String]> { Field() }
     package static var error: Field<String?> { Field() }
 }

@@ -11,26 +11,26 @@ extension DeclarationFields {
     package static var arguments: Field<JSONValue> { Field() }
     package static var policy: Field<String?> { Field() }
     package static var bindings: Field<[Report<BindingFields>]> { Field() }
-    package static var bindingCount: Field<Int64> { Field() }
+    package static var bindingCount: Field<Int64> { Field(isCount: true) }
 }
 
 /// Fields of one queue, and of the sum of all queues.
 package protocol QueueStatisticFields {}
 
 extension QueueStatisticFields {
-    package static var ready: Field<Int64> { Field() }
-    package static var unacked: Field<Int64> { Field() }
-    package static var deadLettersPending: Field<Int64> { Field() }
-    package static var pending: Field<Int64> { Field() }
-    package static var consumers: Field<Int64> { Field() }
-    package static var publishedPerSecond: Field<Int64> { Field() }
-    package static var deliveredPerSecond: Field<Int64> { Field() }
-    package static var published: Field<Int64> { Field() }
-    package static var delivered: Field<Int64> { Field() }
-    package static var acked: Field<Int64> { Field() }
-    package static var redelivered: Field<Int64> { Field() }
-    package static var deadLettered: Field<Int64> { Field() }
-    package static var dropped: Field<Int64> { Field() }
+    package static var ready: Field<Int64> { Field(isCount: true) }
+    package static var unacked: Field<Int64> { Field(isCount: true) }
+    package static var deadLettersPending: Field<Int64> { Field(isCount: true) }
+    package static var pending: Field<Int64> { Field(isCount: true) }
+    package static var consumers: Field<Int64> { Field(isCount: true) }
+    package static var publishedPerSecond: Field<Int64> { Field(isCount: true) }
+    package static var deliveredPerSecond: Field<Int64> { Field(isCount: true) }
+    package static var published: Field<Int64> { Field(isCount: true) }
+    package static var delivered: Field<Int64> { Field(isCount: true) }
+    package static var acked: Field<Int64> { Field(isCount: true) }
+    package static var redelivered: Field<Int64> { Field(isCount: true) }
+    package static var deadLettered: Field<Int64> { Field(isCount: true) }
+    package static var dropped: Field<Int64> { Field(isCount: true) }
     /// Numbers of dropped messages, by reason.
     package static var drops: Field<JSONValue> { Field() }
     package static var oldestMilliseconds: Field<Int64?> { Field() }
@@ -92,8 +92,8 @@ package enum VirtualHostFields {
     package static var name: Field<String> { Field() }
     package static var defaultQueueType: Field<String> { Field() }
     package static var description: Field<String> { Field() }
-    package static var queues: Field<Int64> { Field() }
-    package static var policies: Field<Int64> { Field() }
+    package static var queues: Field<Int64> { Field(isCount: true) }
+    package static var policies: Field<Int64> { Field(isCount: true) }
     package static var deleting: Field<Bool> { Field() }
 }
 
@@ -111,11 +111,11 @@ package enum PolicyFields {
 
 /// The effect of changing policies.
 package enum PolicyEffectFields {
-    package static var queues: Field<Int64> { Field() }
-    package static var exchanges: Field<Int64> { Field() }
-    package static var dropped: Field<Int64> { Field() }
-    package static var deadLettered: Field<Int64> { Field() }
-    package static var expiringQueues: Field<Int64> { Field() }
+    package static var queues: Field<Int64> { Field(isCount: true) }
+    package static var exchanges: Field<Int64> { Field(isCount: true) }
+    package static var dropped: Field<Int64> { Field(isCount: true) }
+    package static var deadLettered: Field<Int64> { Field(isCount: true) }
+    package static var expiringQueues: Field<Int64> { Field(isCount: true) }
     package static var exact: Field<Bool> { Field() }
     package static var policy: Field<Report<PolicyFields>> { Field() }
 }
@@ -134,14 +134,14 @@ package enum ImportFields {
 /// Numbers of the definitions of one kind.
 package enum ImportSectionFields {
     package static var name: Field<String> { Field() }
-    package static var changed: Field<Int64> { Field() }
-    package static var unchanged: Field<Int64> { Field() }
+    package static var changed: Field<Int64> { Field(isCount: true) }
+    package static var unchanged: Field<Int64> { Field(isCount: true) }
 }
 
 /// Progress of the latest import.
 package enum ImportProgressFields {
     package static var number: Field<Int64> { Field() }
     package static var remaining: Field<Int64> { Field() }
-    package static var failed: Field<Int64> { Field() }
+    package static var failed: Field<Int64> { Field(isCount: true) }
     package static var failure: Field<String?> { Field() }
 }

@@ -56,6 +56,9 @@ import HoldfastBytes
     /// A member as it was sent; nil if the report does not have it.
     package func json(_ member: AnyMember) -> JSONValue? { jsonValue.member(named: Self.field(member).name) }
 
+    /// Value of a member that is declared as a count; nil for other members, and if it is null or missing.
+    package func countValue(of member: AnyMember) -> Int64? { Self.field(member).isCount ? json(member)?.int : nil }
+
     /// A report with exactly these members, in this order. A missing one is null.
     package func selecting(_ members: [AnyMember]) -> Report {
         Report(Document(members.map { (Self.field($0).name, json($0) ?? .null) }))
@@ -85,13 +88,19 @@ extension Report: ReportValue {
 /// Declaration of a report's member. It takes its JSON name from the property that returns it.
 package struct Field<Value: ReportValue>: AnyField {
     fileprivate let name: ByteString
+    fileprivate let isCount: Bool
 
-    @inline(never) package init(_ name: String = #function) { self.name = ByteString(name) }
+    /// Text for people shows a field with `isCount` as "1,639". Ids, ports and offsets are not counts.
+    @inline(never) package init(_ name: String = #function, isCount: Bool = false) {
+        self.name = ByteString(name)
+        self.isCount = isCount
+    }
 
     fileprivate func accepts(_ value: JSONValue) -> Bool { Value(reading: value) != nil }
 }
 
 private protocol AnyField {
     var name: ByteString { get }
+    var isCount: Bool { get }
     func accepts(_ value: JSONValue) -> Bool
 }

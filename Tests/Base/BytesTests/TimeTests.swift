@@ -5,6 +5,14 @@ import Testing
     private let longest = Duration.nanoseconds(Int64.max)
     private let mostNegative = Duration.nanoseconds(Int64.min)
 
+    @Test func peopleReadAtMostTwoUnits() {
+        let seconds = [-1, 0, 59, 60, 119, 179, 3_601, 3_660, 90_000]
+        let texts = ["0 s", "0 s", "59 s", "1 min", "1 min 59 s", "2 min 59 s", "1 h", "1 h 1 min", "1 d 1 h"]
+        #expect(seconds.map { Duration.seconds($0).readable } == texts)
+        #expect(Duration.milliseconds(999).readable == "999 ms")
+        #expect(Duration.milliseconds(1_999).readable == "1 s")
+    }
+
     @Test func unitsAgree() {
         #expect(Duration.days(1) == .hours(24))
         #expect(Duration.hours(1) == .seconds(3_600))

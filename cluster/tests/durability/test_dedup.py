@@ -182,8 +182,8 @@ def test_ids_hold_across_protocols_a_spool_and_a_restart_until_the_limit(new_clu
     api = Api(node)
     answers = [api("/outcome", topic="jobs", **{"message-id": one})["outcome"] for one in "abc"]
     assert answers == ["committed", "committed", "absent"]
-    assert outcome(cluster, "jobs", "c").startswith("absent: no message with this id was stored in the last 600000 ms")
-    assert re.search(r"deduplication +600000 ms", holdfast(cluster, "queue", "describe", "jobs", "--admin", node.admin))
+    assert outcome(cluster, "jobs", "c").startswith("absent: no message with this id was stored in the last 10 min")
+    assert re.search(r"deduplication +10 min", holdfast(cluster, "queue", "describe", "jobs", "--admin", node.admin))
 
     produce(cluster.bootstrap, "jobs", *map(str, range(2000)))
     assert outcome(cluster, "jobs", "a") == "unknown: the memory limit has shortened the window"

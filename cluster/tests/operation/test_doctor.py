@@ -509,8 +509,8 @@ def test_a_slow_group_is_not_advised_more_consumers_than_partitions(cluster, api
             return groups.keys() <= advice.keys()
 
         api.until(are_reported, "/overview")
-    assert "share group" in advice["narrow"] and "run up to" not in advice["narrow"]
-    assert "run up to 3," in advice["wide"] and "run up to 3," in advice["both"]
+    assert "share group" in advice["narrow"] and "add more" not in advice["narrow"]
+    assert "add more (up to 3)" in advice["wide"] and "add more (up to 3)" in advice["both"]
 
 
 @pytest.mark.long

@@ -67,7 +67,7 @@ def test_every_record_arrives_once_and_in_order_though_spool_and_leader_are_kill
     code, text = one.command()
     assert code == 1 and "not reachable" in text and "100,000 records" in text and "this machine's disk alone" in text
     assert one.metric("holdfast_spool_backlog_records") == count
-    assert b"This spool cannot deliver. 100000 records are waiting" in one.get("/api/v1/overview")[1]
+    assert b"This spool cannot deliver. 100,000 records are waiting" in one.get("/api/v1/overview")[1]
 
     def wait_for_fewer_than(before):
         left = one.wait_for(lambda figures: figures["backlog"]["records"] < before, "progress")["backlog"]["records"]

@@ -84,14 +84,14 @@ final class HistoryResource: AdminHandler {
         let notice = Alarm(
             code: .groupFallsBehind, subject: .init(kind: .group, name: name),
             text: "Group '\(name.abbreviated)' \(isReading ? "is falling behind" : "is making no progress"). "
-                + "\(lag.records) messages are waiting, the oldest for \(age.wholeSeconds) s.",
+                + "\(lag.records.grouped) messages are waiting, the oldest for \(age.readable).",
             advice: "'holdfast group status' shows its members. " + advice)
         return [notice]
     }
 
     /// Advice for a group that falls behind. Without a subscription, only one member reads each partition.
     private func remedy(for name: ByteString, at positions: [GroupPosition]) -> String {
-        if positions.contains(where: { $0.subscription != nil }) { return "Fix them, or start more of them." }
+        if positions.contains(where: { $0.subscription != nil }) { return "Speed up the consumers, or add more." }
         let topics = Set(positions.map(\.key.topic)).filter { !broker.isRetryTopic($0, ofGroup: name) }
         // The default assignors divide each topic separately, so the largest topic limits the number of busy members.
         let partitions = topics.compactMap { broker.partitionCount(ofTopic: $0) }.max() ?? 0
@@ -99,7 +99,7 @@ final class HistoryResource: AdminHandler {
             return "Each partition has a consumer, so additional ones would be idle. "
                 + "Speed them up, or drain the backlog with a share group."
         }
-        return "Fix them, or run up to \(partitions), one for each partition."
+        return "Speed up the consumers, or add more (up to \(partitions.grouped))."
     }
 
     func gather(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

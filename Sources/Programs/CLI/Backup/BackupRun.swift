@@ -46,7 +46,7 @@ struct BackupRun {
             guard try writer.finish(manifest, state: state, keeping: count) else { continue }
             isUnfinished = false
             if let reused = writer.reusedEntries, reused > 0 {
-                Console.error("continuing earlier backups: \(reused) entries were already copied")
+                Console.error("continuing earlier backups: \(reused.grouped) entries were already copied")
             }
             return manifest
         }

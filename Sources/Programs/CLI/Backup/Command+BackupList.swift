@@ -34,7 +34,7 @@ extension Command {
             let size = NumberText.bytes(Int64(clamping: listing.bytes))
             let firstMs = source.backups.firstWrittenMs(of: listing.timeline)
             var text =
-                "timeline \(listing.timeline.text): \(listing.count) objects, \(size), "
+                "timeline \(listing.timeline.text): \(listing.count.grouped) objects, \(size), "
                 + "written from \(TimeText.iso(firstMs)) to \(TimeText.iso(listing.modifiedMs))\n"
             var branches: [JSONValue] = []
             if listing.hasOnlyClaims {
@@ -124,12 +124,12 @@ extension Command {
         let names = pruning.names
         try namingErrors(with: source.location) {
             for start in stride(from: 0, to: names.count, by: 8) {
-                Progress.show("deleting object \(start + 1) of \(names.count)")
+                Progress.show("deleting object \((start + 1).grouped) of \(names.count.grouped)")
                 for deletion in names[start...].prefix(8).map(source.objects.startDelete) { try deletion.wait() }
             }
         }
         Progress.show(nil)
-        try Output.printAll("deleted \(timeline): \(names.count) objects\n")
+        try Output.printAll("deleted \(timeline): \(names.count.grouped) objects\n")
         if pruning.keptSegments > 0 {
             let reason = pruning.unreadable.map { "timeline \($0.text) has no readable base backup, and may need them" }
             try Output.printAll(

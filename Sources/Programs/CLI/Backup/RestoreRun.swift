@@ -27,7 +27,7 @@ struct RestoreRun {
         bindings: [RestoreAttachment.Content]
     ) throws -> Int64 {
         let start = try send("begin", plan)
-        if start.position > 0 { Console.error("continuing: \(start.position) records are already restored") }
+        if start.position > 0 { Console.error("continuing: \(start.position.grouped) records are already restored") }
         let hasExpiry = sources.contains { $0.topic.queue?.marks.contains(.hasExpiry) == true }
         var chunk = RestoreChunk(topic: start.topic, hasExpiry: hasExpiry)
         chunk.position = start.position
@@ -38,7 +38,7 @@ struct RestoreRun {
             guard try send("records", chunk).position == position else {
                 throw CommandError.failed("another command is restoring '\(plan.name)' at the same time")
             }
-            Progress.show("restored \(position) records")
+            Progress.show("restored \(position.grouped) records")
             if let bytesPerSecond { SystemClock.sleep(for: .seconds(bytes) / bytesPerSecond) }
             chunk.position = position
             chunk.batches = []

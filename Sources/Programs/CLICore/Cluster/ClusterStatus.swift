@@ -168,10 +168,11 @@ package struct ClusterStatus {
         guard let age = backup.ageSeconds, backup.baseBackups > 0 else {
             return "backup to \(bucket.printable): nothing can be restored yet\n" + failure
         }
-        let verified = backup.verifiedSecondsAgo.map { "verified \($0) s ago" } ?? "not verified yet"
+        let verified =
+            backup.verifiedSecondsAgo.map { "verified \(Duration.seconds($0).readable) ago" } ?? "not verified yet"
         let timeline = backup.timeline ?? "-"
-        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(backup.cell(\.mark)), "
-            + "\(verified), timeline \(timeline.printable)\n\(failure)"
+        return "backup to \(bucket.printable): \(Duration.seconds(age).readable) behind, "
+            + "stored through entry \(backup.cell(\.mark)), \(verified), timeline \(timeline.printable)\n\(failure)"
     }
 
     /// One line for each node that copies the leader's data.
@@ -187,7 +188,7 @@ package struct ClusterStatus {
         let amount =
             copy.source == "snapshot"
             ? "a snapshot: \(NumberText.bytes(done)) of \(NumberText.bytes(total))"
-            : "the log: \(done) of \(total) entries"
+            : "the log: \(done.grouped) of \(total.grouped) entries"
         let percent = done &* 100 / max(total, 1)
         return "node \(follower.node) is copying \(amount), \(percent) %"
     }
@@ -195,7 +196,7 @@ package struct ClusterStatus {
     /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.
     private func hint(_ kind: String, shown: Int, of count: Int64?) -> String {
         guard let count, count > shown else { return "" }
-        return "'holdfast \(kind) list' shows all \(count) \(kind)s\n"
+        return "'holdfast \(kind) list' shows all \(count.grouped) \(kind)s\n"
     }
 
     /// Table of the queues in the report, and any warnings. If the report omits queues, a last row has the totals.
@@ -207,7 +208,7 @@ package struct ClusterStatus {
         let first = queues.first
         guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) + warnings }
         var sums = Report<QueueFields>(queues.document)
-        sums.name = "(all \(count))"
+        sums.name = "(all \(count.grouped))"
         return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
             + warnings
     }
@@ -261,7 +262,8 @@ package struct ClusterStatus {
             // A new node learns of its membership only at the end of its copy.
             return best?.learners.contains { $0 == document.node } == true ? "learner" : "not a member"
         }
-        return document.role + (document.rejoining ? " (rejoining)" : "")
+        let role = document.role == "preCandidate" ? "candidate" : document.role
+        return role + (document.rejoining ? " (rejoining)" : "")
     }
 
     /// The members that the node cannot reach; "ok" if it reaches all, and "-" if there are no others.
@@ -289,9 +291,9 @@ package struct ClusterStatus {
         if follower.matched == 0, !follower.answers { return "-" }
         let known = follower.matched == 0 ? min(document.commit, lag) : 0
         guard follower.inSync == false, case let time = follower.lagMilliseconds, time > 0 else {
-            return "\(lag - known)"
+            return (lag - known).grouped
         }
-        return "\(lag - known) (\(NumberText.fixed(Duration.milliseconds(time).fractional(.seconds), 1)) s)"
+        return "\((lag - known).grouped) (\(Duration.milliseconds(time).readable))"
     }
 
     /// Copies of a record, and how many of them acks=all waits for. The text also says if too few nodes are

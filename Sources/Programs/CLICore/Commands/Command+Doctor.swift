@@ -37,7 +37,7 @@ extension Command {
     private static func lines(ofFinding finding: Report<FindingFields>) -> String {
         let cell = finding.cell
         let counts = [("Lost", finding.lost), ("Auto-acked", finding.autoAcked)].compactMap { title, count in
-            count.map { " \(title) so far: \($0)." }
+            count.map { " \(title) so far: \($0.grouped)." }
         }
         let title = finding.lost ?? 0 > 0 ? "LOSS" : "RISK"
         return "  \(title) \(cell(\.code)): \(cell(\.text))\(counts.joined())\n       Fix: \(cell(\.fix))\n"

@@ -79,7 +79,7 @@ extension Command {
             "/exchange/route", [("key", arguments.given("key") ?? ""), ("headers", headers)], as: RouteFields.self)
         let queues = route.queues
         _ = try admin.print(route, or: queues.map { $0.printable + "\n" }.joined())
-        if route.total > queues.count { Console.error("showing \(queues.count) of \(route.total)") }
+        if route.total > queues.count { Console.error("showing \(queues.count.grouped) of \(route.total.grouped)") }
         if queues.isEmpty { throw .failed("the message would reach no queue") }
         return 0
     }

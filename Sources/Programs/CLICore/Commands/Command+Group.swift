@@ -103,7 +103,7 @@ extension Command {
             // A moved message may fail again at once. Such new dead letters must not keep the loop running.
             wanted = count == 0 ? moved : min(wanted, moved + left)
         }
-        let text = "dead letters moved: \(moved); left: \(left)\n"
+        let text = "dead letters moved: \(moved.grouped); left: \(left.grouped)\n"
         return try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
     }
 
@@ -170,7 +170,7 @@ extension Command {
         let owner = members.first { $0.partitions.contains(progress.partition) }
         return [
             progress.partition.topic, "\(progress.partition.partition)", progress.committed.map { "\($0)" } ?? "-",
-            "\(progress.end)", progress.lag.map { "\($0)" } ?? "-", owner?.id ?? "-", owner?.host ?? "-",
+            "\(progress.end)", progress.lag?.grouped ?? "-", owner?.id ?? "-", owner?.host ?? "-",
         ]
     }
 }

@@ -38,7 +38,7 @@ extension Command {
         ]
         if state == "open" { columns.append(("CHECKS", \.checks)) }
         let table = TextTable(messages, columns, more: ["AGE"]) {
-            ["\(Duration.milliseconds(max(now &- $0.time, 0)).wholeSeconds) s"]
+            [Duration.milliseconds(max(now &- $0.time, 0)).readable]
         }
         let text = table.text + (next == nil ? "" : "There are more; raise --limit.\n")
         return try admin.print(messages, or: text)

@@ -86,8 +86,8 @@ extension QueueText {
         let about = isExact ? "" : "about "
         var rows = [
             ["queues that change", effect.cell(\.queues)], ["exchanges that change", effect.cell(\.exchanges)],
-            ["messages to drop", "\(about)\(effect.dropped)"],
-            ["messages to dead-letter", "\(about)\(effect.deadLettered)"],
+            ["messages to drop", "\(about)\(effect.dropped.grouped)"],
+            ["messages to dead-letter", "\(about)\(effect.deadLettered.grouped)"],
         ]
         if effect.expiringQueues != 0 { rows.append(["queues to expire", effect.cell(\.expiringQueues)]) }
         let lists = [

@@ -118,7 +118,7 @@ extension Command {
         }
         let isStuck = moved < wanted && left > 0
         let text =
-            "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
+            "moved \(messages(moved)); \(left.grouped) left in queue '\(try arguments.text("queue"))'\n"
             + (isStuck ? "The broker did not dead-letter these messages, or their queue is full or deleted.\n" : "")
         _ = try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
         return isStuck ? 1 : 0
@@ -147,7 +147,7 @@ extension Command {
         var admin = try QueueAdmin(arguments, about: "queue")
         let queue = try admin.queue()
         let rows = queue.subscribers
-        if queue.consumers > rows.count { Console.error("showing \(rows.count) of \(queue.consumers)") }
+        if queue.consumers > rows.count { Console.error("showing \(rows.count.grouped) of \(queue.consumers.grouped)") }
         let columns: [Report<SubscriberFields>.Column] = [
             ("TAG", \.tag), ("CLIENT", \.client), ("USER", \.user), ("HOST", \.host), ("ACKNOWLEDGES", \.acknowledges),
         ]

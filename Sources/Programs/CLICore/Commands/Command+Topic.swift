@@ -60,7 +60,7 @@ extension Command {
         let name = try arguments.topic()
         let total = try arguments.integer("total", in: 2...1_000_000)
         try await adminForChange(arguments).addPartitions(to: name, total: Int32(total))
-        try Output.printAll("topic '\(name)' has \(total) partitions\n")
+        try Output.printAll("topic '\(name)' has \(total.grouped) partitions\n")
         return 0
     }
 

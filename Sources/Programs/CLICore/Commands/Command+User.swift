@@ -31,7 +31,7 @@ extension Command {
         let password = try Password.readInput("new password of \(name): ")
         let admin = try cluster.admin()
         try await admin.setPassword(of: ByteString(escaped: name).description, to: password)
-        try Output.printAll("\(name) can log in\n")
+        try Output.printAll("set the password of '\(name)'\n")
         return 0
     }
 

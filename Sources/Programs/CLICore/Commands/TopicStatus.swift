@@ -72,7 +72,7 @@ struct TopicStatus {
         if let heldBy {
             let group = heldBy.group.map { "group '\($0.printable)'" } ?? "a group"
             text += "\nkept for \(group): \(NumberText.count(heldBy.unread, "unread record")), "
-            text += "\(heldBy.beyondRetention) beyond the retention\n"
+            text += "\(heldBy.beyondRetention.grouped) beyond the retention\n"
         }
         if !transactions.isEmpty {
             text += "\nconsumers of committed records are waiting for these transactions:\n"

@@ -71,6 +71,7 @@ enum GroupText {
     /// Numbers of the delayed and half messages; empty if no message waits.
     static func lines(ofPending pending: Report<PendingFields>?) -> String {
         guard let pending, max(pending.delayed, pending.open, pending.parked) > 0 else { return "" }
-        return "\ndelayed messages: \(pending.delayed); half messages: \(pending.open) open, \(pending.parked) parked\n"
+        return "\ndelayed messages: \(pending.delayed.grouped); "
+            + "half messages: \(pending.open.grouped) open, \(pending.parked.grouped) parked\n"
     }
 }

@@ -22,10 +22,10 @@ enum MessageCountText {
         // The state "No consumers" says the same as its blocker.
         let blocker = counts.state == "no-consumers" ? nil : counts.blocker
         let cause = blocker.map { " " + $0.text.printable } ?? ""
-        let shown = parts.filter { counts[$0.1] > 0 }.map { "\(counts[$0.1]) \($0.0)" }
+        let shown = parts.filter { counts[$0.1] > 0 }.map { "\(counts[$0.1].grouped) \($0.0)" }
         var figures = "\(counts.cell(\.stored)) stored"
         if !shown.isEmpty { figures += " = " + shown.joined(separator: " + ") }
-        if counts.refused > 0 { figures += "; \(counts.refused) refused" }
+        if counts.refused > 0 { figures += "; \(counts.refused.grouped) refused" }
         return "\(state(of: counts)).\(cause)\n\(figures)\n"
     }
 }

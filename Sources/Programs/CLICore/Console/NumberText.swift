@@ -30,18 +30,10 @@ package enum NumberText {
         return fixed(value, unit == 0 ? 0 : 1) + " " + units[unit]
     }
 
-    /// Number with a noun: "1 record", "2 records".
+    /// Number with a noun: "1 record", "1,639 records".
     package static func count(_ number: some BinaryInteger, _ noun: String) -> String {
-        "\(number) \(noun)" + (number == 1 ? "" : "s")
+        "\(number.grouped) \(noun)" + (number == 1 ? "" : "s")
     }
 
-    /// Number with a comma after every three digits: "1,234,567".
-    package static func grouped(_ number: Int) -> String {
-        var text = ""
-        for (position, digit) in String(number.magnitude).reversed().enumerated() {
-            if position > 0 && position % 3 == 0 { text.append(",") }
-            text.append(digit)
-        }
-        return (number < 0 ? "-" : "") + String(text.reversed())
-    }
+    package static func grouped(_ number: Int) -> String { number.grouped }
 }

@@ -26,7 +26,7 @@ enum QueueText {
 
     /// Lines about the drops of all queues, from the member `queues` of `/status`.
     static func warnings(_ totals: Report<QueueTotalFields>) -> String {
-        totals.dropped > 0 ? "messages dropped: \(totals.dropped)\(reasons(totals.drops))\n" : ""
+        totals.dropped > 0 ? "messages dropped: \(totals.dropped.grouped)\(reasons(totals.drops))\n" : ""
     }
 
     static func table(ofExchanges exchanges: [Report<ExchangeFields>]) -> String {
@@ -34,7 +34,10 @@ enum QueueText {
     }
 
     static func page(ofQueue queue: Report<QueueFields>) -> String {
-        let dedup = queue.dedup.map { "\($0.windowMilliseconds) ms, \($0.duplicates) duplicates" } ?? "off"
+        let dedup =
+            queue.dedup.map {
+                "\(Duration.milliseconds($0.windowMilliseconds).readable), \($0.duplicates.grouped) duplicates"
+            } ?? "off"
         let statistics: [[String]] = [
             ["ready", queue.cell(\.ready)], ["unacked", queue.cell(\.unacked)],
             ["pending", queue.cell(\.pending)],
@@ -57,7 +60,9 @@ enum QueueText {
 
     private static func reasons(_ drops: JSONValue?) -> String {
         guard case .object(let counts)? = drops, !counts.isEmpty else { return "" }
-        return " (" + counts.map { "\($0.0.description.printable) \(cell($0.1))" }.joined(separator: ", ") + ")"
+        return " ("
+            + counts.map { "\($0.0.description.printable) \($0.1.int?.grouped ?? cell($0.1))" }.joined(separator: ", ")
+            + ")"
     }
 
     static func page(ofExchange exchange: Report<ExchangeFields>) -> String {
@@ -96,7 +101,7 @@ enum QueueText {
 
     private static func age(_ queue: Report<QueueFields>) -> String {
         guard let milliseconds = queue.oldestMilliseconds else { return "-" }
-        return NumberText.fixed(Duration.milliseconds(milliseconds).fractional(.seconds), 1) + " s"
+        return Duration.milliseconds(milliseconds).readable
     }
 
     static func cell(_ value: JSONValue?) -> String {

@@ -6,7 +6,7 @@ extension Report {
     typealias Column = (String, AnyMember)
 
     /// A member as text for people; "-" if it is null or absent.
-    func cell(_ member: AnyMember) -> String { QueueText.cell(json(member)) }
+    func cell(_ member: AnyMember) -> String { countValue(of: member)?.grouped ?? QueueText.cell(json(member)) }
 
     func cells(_ members: AnyMember...) -> [String] { members.map(cell) }
 }

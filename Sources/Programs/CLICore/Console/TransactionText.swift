@@ -8,7 +8,7 @@ enum TransactionText {
         let rows = transactions.map { open -> [String] in
             let names = open.cells(\.name, \.number, \.owner)
             let times = [open.ageMilliseconds, open.timeoutMilliseconds].map {
-                "\(Duration.milliseconds($0).wholeSeconds) s"
+                Duration.milliseconds($0).readable
             }
             let topics = open.topics.map(\.printable).joined(separator: ",")
             return names + times + (withTopics ? [topics] : [])

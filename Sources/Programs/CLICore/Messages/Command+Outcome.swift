@@ -82,7 +82,8 @@ private struct OutcomeQuery {
             if let number { parts.append("\(title) \(number)") }
         }
         if let window = document.windowMilliseconds {
-            parts.append("no message with this id was stored in the last \(window) ms while deduplication was on")
+            let time = Duration.milliseconds(window).readable
+            parts.append("no message with this id was stored in the last \(time) while deduplication was on")
         }
         let from = document.from
         switch document.reason {

@@ -58,7 +58,8 @@ extension AdminHandler {
         return RecentLosses.Kind.allCases.flatMap { kind -> [Alarm] in
             let all = losses.filter { $0.kind == kind }
             let named = all.sorted { $0.lastAt > $1.lastAt }.prefix(Self.namedLosses).sorted { $0.subject < $1.subject }
-            let others = all.count > named.count ? " At least \(all.count - named.count) others have this alarm." : ""
+            let others =
+                all.count > named.count ? " At least \((all.count - named.count).grouped) others have this alarm." : ""
             return named.compactMap { alarm(for: $0, note: $0 == named.last ? others : "") }
         }
     }
@@ -110,7 +111,8 @@ extension AdminHandler {
             "'holdfast group reset-offsets \(group.shellWord ?? "GROUP") --topic \(topic.shellWord ?? "TOPIC") "
                 + "--partition \(partition) --to \(offset)'"
         }
-        let rest = places.count > commands.count ? "\(places.count - commands.count) more partitions follow. " : ""
+        let rest =
+            places.count > commands.count ? "\((places.count - commands.count).grouped) more partitions follow. " : ""
         return "To read the records, stop the group and run \(commands.joined(separator: " and ")). \(rest)"
     }
 

@@ -85,7 +85,7 @@ extension AdminHandler {
                     code: .spoolFull, level: .red, text: "This spool is full, so producers are being refused.",
                     advice: "Bring the cluster back, or raise --max-bytes."))
         }
-        let backlog = "\(spool.backlog?.records ?? 0) records are waiting on this machine's disk."
+        let backlog = "\((spool.backlog?.records ?? 0).grouped) records are waiting on this machine's disk."
         for problem in spool.problems {
             alarms.append(
                 Alarm(code: .spoolWaits, text: "This spool cannot deliver. \(backlog)", advice: problem))
@@ -94,7 +94,7 @@ extension AdminHandler {
             let topic = spool.refused.topic
             alarms.append(
                 Alarm(
-                    code: .spoolRefused, text: "The cluster has refused \(count) records of this spool.",
+                    code: .spoolRefused, text: "The cluster has refused \(count.grouped) records of this spool.",
                     advice: "Read them in the topic \(topic). Then delete that topic, which discards their only copy."))
         }
         return alarms
@@ -111,7 +111,7 @@ extension AdminHandler {
             guard follower.answers, !follower.isInSync, lag >= Self.briefLag else { return nil }
             return Alarm(
                 code: .behind, node: follower.node,
-                text: "Node \(follower.node) is \(lag.wholeSeconds) s behind the leader.",
+                text: "Node \(follower.node) is \(lag.readable) behind the leader.",
                 advice: "After a restart, wait, and do not stop any other node. "
                     + "If the lag grows, check its disk and its network.")
         }
@@ -135,7 +135,7 @@ extension AdminHandler {
         var alarms: [Alarm] = []
         let count = broker.topicCount(whereMinimumCopies: isUnmet)
         if count > 0 {
-            let topics = count == 1 ? "1 topic is refusing" : "\(count) topics are refusing"
+            let topics = count == 1 ? "1 topic is refusing" : "\(count.grouped) topics are refusing"
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, level: .red, text: "\(topics) acks=all, because \(cause).",
@@ -200,12 +200,12 @@ extension Alarm {
     package static func diskLow(on node: NodeID, free: Int, minimum: Int) -> Alarm {
         Alarm(
             code: .diskLow, node: node, text: "Node \(node) is low on disk space.",
-            advice: "Free \(max(minimum &+ minimum / 4 &- free, 1)) bytes on its data disk. "
+            advice: "Free \(max(minimum &+ minimum / 4 &- free, 1).grouped) bytes on its data disk. "
                 + "Deleting files in its data directory loses messages.")
     }
 
     package static func intakeStopped(missingBytes: Int) -> Alarm {
-        let stall = " The cluster needs at least \(missingBytes) more free bytes to free space by itself."
+        let stall = " The cluster needs at least \(missingBytes.grouped) more free bytes to free space by itself."
         return Alarm(
             code: .intakeStopped, level: .red,
             text: "Messages are being refused because disks are low on space." + (missingBytes > 0 ? stall : ""),
@@ -215,23 +215,23 @@ extension Alarm {
 
     /// Alarm about a clock that differs from the majority by `error`; empty if that is tolerable.
     static func ofClock(of node: NodeID, error: Duration) -> [Alarm] {
-        guard let seconds = intolerableSeconds(error) else { return [] }
-        let text = "The clock of node \(node) differs from the majority by \(seconds) seconds."
+        guard let size = intolerableSize(error) else { return [] }
+        let text = "The clock of node \(node) differs from the majority by \(size.readable)."
         let advice = "Synchronise the clock of its machine. The cluster uses the time of the majority."
         return [Alarm(code: .clock, node: node, text: text, advice: advice)]
     }
 
     /// Alarm about a cluster time that is known only within `uncertainty`; empty if that is tolerable.
     static func ofClocks(uncertainty: Duration) -> [Alarm] {
-        guard let seconds = intolerableSeconds(uncertainty) else { return [] }
-        let text = "The clocks differ by \(seconds) seconds, and no majority agrees. Retention and delays may be late."
+        guard let size = intolerableSize(uncertainty) else { return [] }
+        let text = "The clocks differ by \(size.readable), and no majority agrees. Retention and delays may be late."
         let advice = "Synchronise the clocks of all machines, and start the missing nodes."
         return [Alarm(code: .clocksDisagree, text: text, advice: advice)]
     }
 
-    private static func intolerableSeconds(_ difference: Duration) -> Int64? {
+    private static func intolerableSize(_ difference: Duration) -> Duration? {
         let size = max(difference, .zero - difference)
-        return size >= ClusterClock.tolerance ? size.wholeSeconds : nil
+        return size >= ClusterClock.tolerance ? size : nil
     }
 
     /// Alarm about a data directory that may lose what the node has synced.

@@ -23,7 +23,7 @@ extension AdminHandler {
         }
         guard count > some.count else { return alarms }
         let rest = Alarm(
-            code: .moreQueues, text: "\(count - some.count) more queues have an alarm.",
+            code: .moreQueues, text: "\((count - some.count).grouped) more queues have an alarm.",
             advice: "Look for the field 'alarm' in 'holdfast queue list --json'.")
         return alarms + [rest]
     }
@@ -43,19 +43,20 @@ extension AdminHandler {
                 return Alarm(
                     code: .hungConsumer, subject: .init(queue: queue),
                     text: "A consumer of queue \(queue.quotedWithHost) has held a message for "
-                        + "\(time.wholeSeconds) s without an ack.",
+                        + "\(time.readable) without an ack.",
                     advice: "To requeue it, close the consumer's connection. 'holdfast channel list' shows it.")
             case .slowConsumers(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
                     text: "Queue \(queue.quotedWithHost) is growing faster than its consumers can drain it. "
-                        + "\(count) messages are waiting.",
+                        + "\(count.grouped) messages are waiting.",
                     advice: "Start more consumers, or speed them up. 'holdfast queue consumers' shows them.")
             case .growingQueue(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
                     text:
-                        "Queue \(queue.quotedWithHost) is growing and has no consumer. \(count) messages are waiting.",
+                        "Queue \(queue.quotedWithHost) is growing and has no consumer. "
+                        + "\(count.grouped) messages are waiting.",
                     advice: "Start a consumer. If the queue is meant to collect messages, mute it.")
             }
         }
@@ -78,7 +79,7 @@ extension Alarm {
             drops.isReturned
             ? "They are lost unless the publisher handles returns, which aio-pika and others do not by default."
             : "With the mandatory flag, a publisher that handles returns gets such messages back."
-        let count = drops.count == 1 ? "1 message" : "\(drops.count) messages"
+        let count = drops.count == 1 ? "1 message" : "\(drops.count.grouped) messages"
         self.init(
             code: .unroutable, subject: subject,
             text: "The \(subject.label) has \(drops.isReturned ? "returned" : "dropped") \(count), because \(cause).",

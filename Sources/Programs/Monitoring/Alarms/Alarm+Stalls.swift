@@ -10,7 +10,7 @@ extension Alarm {
     /// Alarm about writes that have waited for `wait` without a commit; empty if that is tolerable.
     static func ofCommits(wait: Duration) -> [Alarm] {
         guard wait >= maximumWriteWait else { return [] }
-        let text = "Writes are waiting, but nothing has been committed for \(wait.wholeSeconds) s."
+        let text = "Writes are waiting, but nothing has been committed for \(wait.readable)."
         let advice = "A majority of the nodes cannot store them. Check their disks and the network between them."
         return [Alarm(code: .commitsStalled, level: .red, text: text, advice: advice)]
     }
@@ -19,10 +19,10 @@ extension Alarm {
         let checkDisk = "Check its disk and the kernel log. Do not stop any other node."
         switch problem {
         case .writesStalled(let time):
-            let text = "The disk of node \(node) has not completed a write for \(time.wholeSeconds) s."
+            let text = "The disk of node \(node) has not completed a write for \(time.readable)."
             self.init(code: .diskStalled, node: node, text: text, advice: checkDisk)
         case .readsStalled(let time):
-            let text = "The disk of node \(node) has not completed a read for \(time.wholeSeconds) s."
+            let text = "The disk of node \(node) has not completed a read for \(time.readable)."
             self.init(code: .diskStalled, node: node, text: text, advice: checkDisk)
         case .filesMissing(let failure):
             self.init(
@@ -39,7 +39,7 @@ extension Alarm {
                 code: .jobFails, node: node, text: "Node \(node) keeps failing at \(job.rawValue): \(failure).",
                 advice: "Check the free space, the free inodes and the permissions of its data directory.")
         case .jobStalled(let job, let time):
-            let text = "Node \(node) has not finished \(job.rawValue) after \(time.wholeSeconds) s."
+            let text = "Node \(node) has not finished \(job.rawValue) after \(time.readable)."
             self.init(code: .jobFails, node: node, text: text, advice: "Check its disk and its CPU load.")
         }
     }

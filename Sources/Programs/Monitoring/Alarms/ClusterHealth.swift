@@ -30,7 +30,7 @@ package struct ClusterHealth {
         if let first = alarms.first { return first.text + (areClientsServed ? " Clients are still being served." : "") }
         if let spool {
             let count = spool.backlog?.records ?? 0
-            return "This is a spool, and it is delivering to its cluster. \(count) records are waiting on this "
+            return "This is a spool, and it is delivering to its cluster. \(count.grouped) records are waiting on this "
                 + "machine's disk."
         }
         let nodes = nodeCount == 1 ? "the only node is up" : "all \(nodeCount) nodes are up"

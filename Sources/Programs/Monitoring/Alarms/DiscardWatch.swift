@@ -21,7 +21,7 @@ struct DiscardWatch {
             guard let count = total.total(ifIncreasedWithin: time, now: now) else { return nil }
             let alarm = Alarm(
                 code: .messagesDiscarded, node: node,
-                text: "Node \(node) has discarded \(kind.name): at least \(count) since it started.",
+                text: "Node \(node) has discarded \(kind.name): at least \(count.grouped) since it started.",
                 advice: "\(kind.fix) 'holdfast connection list' shows the clients that send this way.")
             return (alarm, count)
         }

@@ -97,7 +97,7 @@ extension AdminHandler {
         guard let report = context.retentionWatch?.report else { return [] }
         let others = report.endangeredCount - report.endangered.count
         let nearing = report.endangered.enumerated().map { number, finding in
-            let rest = number == 0 && others > 0 ? " Other groups and topics with this alarm: \(others)." : ""
+            let rest = number == 0 && others > 0 ? " Other groups and topics with this alarm: \(others.grouped)." : ""
             return Alarm(
                 code: .retentionNearsGroup, subject: .init(kind: .group, name: finding.group),
                 text: finding.forecast + rest,
@@ -111,7 +111,8 @@ extension AdminHandler {
             + report.holders.map { finding in
                 Alarm(
                     code: .groupHoldsRecords, subject: .init(kind: .topic, name: finding.topic),
-                    text: "Topic '\(finding.topic)' is keeping \(finding.overdue) records beyond its retention, "
+                    text:
+                        "Topic '\(finding.topic)' is keeping \(finding.overdue.grouped) records beyond its retention, "
                         + "because group '\(finding.group)' has not read them." + disks,
                     advice: "Start the group's consumers. To discard the records, run 'holdfast group reset-offsets' "
                         + "or 'holdfast group delete'.")
@@ -136,7 +137,8 @@ extension RetentionFinding {
             return "Group '\(group)' is losing records of topic '\(topic)': retention has reached its unread records."
         }
         let moments = [
-            timeLeft.map { "in about \($0.roughly)" }, bytesLeft.map { "when a partition gets \($0) more bytes" },
+            timeLeft.map { "in about \($0.roughly)" },
+            bytesLeft.map { "when a partition gets \($0.grouped) more bytes" },
         ]
         let moment = moments.compactMap { $0 }.joined(separator: ", or ")
         return "Group '\(group)' will start losing records of topic '\(topic)' \(moment)."

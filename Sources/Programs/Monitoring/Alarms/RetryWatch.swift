@@ -43,7 +43,7 @@ final class RetryWatch: AdminHandler {
         let reason = group.memberCount > 0 ? "its members are Kafka consumers" : "it has no consumer"
         return Alarm(
             code: .retriesUnread, subject: .init(kind: .group, name: group.name),
-            text: "Group '\(group.name.abbreviated)' has \(retries == 1 ? "1 retry" : "\(retries) retries") "
+            text: "Group '\(group.name.abbreviated)' has \(retries == 1 ? "1 retry" : "\(retries.grouped) retries") "
                 + "that nobody is reading, because \(reason).",
             advice: "Start a RocketMQ consumer of the group. To discard the retries, move the group to the end of its "
                 + "retry topic with 'holdfast group reset-offsets'.")

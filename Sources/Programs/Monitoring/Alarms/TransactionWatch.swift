@@ -68,8 +68,8 @@ extension AdminHandler {
                     + "'holdfast transaction abort', discards the records, and Flink loses those of a checkpoint."
             return Alarm(
                 code: .transactionBlocksReaders, subject: .init(kind: .transaction, name: open.name),
-                text: "Transaction '\(open.name)' of \(open.owner) has been open for \(age.roughly), and times out "
-                    + "after \(timeout.roughly). It is blocking \(readers).",
+                text: "Transaction '\(open.name)' of \(open.owner) has been open for \(age.readable), and times out "
+                    + "after \(timeout.readable). It is blocking \(readers).",
                 advice: advice)
         }
     }

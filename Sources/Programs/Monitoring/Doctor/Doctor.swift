@@ -81,7 +81,8 @@ package final class Doctor: AdminHandler {
             found.append(Finding(code: .purged, text: text, fix: fix, lost: count))
         }
         if case let count = hub.pendingCounts.events.unreadable, count > 0 {
-            let text = "Node \(localID) has passed over \(count) delayed or half messages that it cannot decode."
+            let text =
+                "Node \(localID) has passed over \(count.grouped) delayed or half messages that it cannot decode."
             let fix = "They stay in the log. Run the same version on all nodes, and report this as a bug."
             found.append(Finding(code: .heldBack, text: text, fix: fix))
         }
@@ -184,11 +185,13 @@ package final class Doctor: AdminHandler {
         guard let window = broker.dedup[topic], window.count > 0, case let dropped = window.recentDuplicateCount,
             dropped >= Self.suspiciousDuplicatesPerID * window.count
         else { return [] }
-        let ids = window.count == 1 ? "a single message id" : "only \(window.count) message ids"
+        let ids = window.count == 1 ? "a single message id" : "only \(window.count.grouped) message ids"
         return [
             Finding(
                 code: .repeatedIDs, subject: subject,
-                text: "The \(subject.label) has dropped \(dropped) acknowledged messages as duplicates of \(ids).",
+                text:
+                    "The \(subject.label) has dropped \(dropped.grouped) acknowledged messages "
+                    + "as duplicates of \(ids).",
                 fix: "If those messages were different, they are lost: give each its own id, and send them again.")
         ]
     }
@@ -197,7 +200,7 @@ package final class Doctor: AdminHandler {
     private func deadLetters(in topic: UInt32, of subject: Alarm.Subject, redrivenBy noun: String) -> [Finding] {
         let count = broker.size(ofTopic: topic).records
         guard count > 0, !broker.hasReaders(ofTopic: topic) else { return [] }
-        let letters = count == 1 ? "1 dead letter" : "\(count) dead letters"
+        let letters = count == 1 ? "1 dead letter" : "\(count.grouped) dead letters"
         return [
             Finding(
                 code: .deadLetters, subject: subject,
