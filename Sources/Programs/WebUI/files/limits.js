@@ -21,7 +21,7 @@ function largestUser(row) {
 }
 
 export const limitsView = () => [
-  heading({ title: "Limits", below: "Each user's quota is half of what the other users leave free" },
+  heading({ title: "Limits", below: "An authenticated user's quota is half of what the others leave free" },
     !token() && unlockButtons()),
   userTabs(),
   loaded(poll("limits"), ({ limits, missing }) => [
