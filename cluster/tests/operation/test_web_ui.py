@@ -153,26 +153,6 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
             tab.page.set_viewport_size(size)
 
 
-def test_a_phone_shows_the_whole_menu_and_the_whole_partition_selector(cluster, tab):
-    create_topic(kafka_ports(cluster), "parts", 3)
-    wait_applied(cluster)
-    size = tab.page.viewport_size
-    tab.page.set_viewport_size({"width": 360, "height": 740})
-    try:
-        tab.open(cluster.leader(), "topic?name=parts")
-        selector = tab.sees(".finder select", "All partitions")
-        width = selector.bounding_box()["width"]
-        assert width >= selector.evaluate("list => (list.style = 'flex: none; width: auto', list.clientWidth)")
-        menu = tab.page.get_by_role("navigation", name="Views")
-        assert menu.evaluate("menu => menu.scrollWidth <= menu.clientWidth")
-        for name in ("Exchanges", "Users"):
-            menu.get_by_role("link", name=name).click()
-            tab.sees("h1", name)
-            tab.sees(".side [aria-current]", name)
-    finally:
-        tab.page.set_viewport_size(size)
-
-
 def test_the_overview_shows_the_age_of_the_last_backup(cluster, tab):
     Api(cluster.leader(), admin_token(cluster))("/backup/done", milliseconds=5 * 3_600_000)
     tab.open(cluster.leader())

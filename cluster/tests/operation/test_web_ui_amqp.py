@@ -66,6 +66,25 @@ def show(tab, cluster, view, *expected):
     tab.page.set_viewport_size(size)
 
 
+def test_a_phone_shows_the_whole_menu_and_the_whole_partition_selector(cluster, tab):
+    Api(cluster.leader(), admin_token(cluster))("/topic/create", name="parts", partitions=3)
+    size = tab.page.viewport_size
+    tab.page.set_viewport_size({"width": 360, "height": 740})
+    try:
+        tab.open(cluster.leader(), "topic?name=parts")
+        selector = tab.sees(".finder select", "All partitions")
+        width = selector.bounding_box()["width"]
+        assert width >= selector.evaluate("list => (list.style = 'flex: none; width: auto', list.clientWidth)")
+        menu = tab.page.get_by_role("navigation", name="Views")
+        assert menu.evaluate("menu => menu.scrollWidth <= menu.clientWidth")
+        for name in ("Exchanges", "Users"):
+            menu.get_by_role("link", name=name).click()
+            tab.sees("h1", name)
+            tab.sees(".side [aria-current]", name)
+    finally:
+        tab.page.set_viewport_size(size)
+
+
 def test_a_hung_consumer_is_found_and_closed(cluster, tab, amqp):
     amqp.publish(queue := amqp.queue(), b"1", b"2", b"3")
     with Client(amqp.port, client_properties={"connection_name": "printer"}) as hung:
