@@ -72,6 +72,8 @@ def test_a_phone_shows_the_whole_menu_and_the_whole_partition_selector(cluster, 
     tab.page.set_viewport_size({"width": 360, "height": 740})
     try:
         tab.open(cluster.leader(), "topic?name=parts")
+        tab.page.evaluate("token => sessionStorage.setItem('token', token)", admin_token(cluster))
+        tab.page.reload()
         selector = tab.sees(".finder select", "All partitions")
         width = selector.bounding_box()["width"]
         assert width >= selector.evaluate("list => (list.style = 'flex: none; width: auto', list.clientWidth)")
@@ -82,6 +84,7 @@ def test_a_phone_shows_the_whole_menu_and_the_whole_partition_selector(cluster, 
             tab.sees("h1", name)
             tab.sees(".side [aria-current]", name)
     finally:
+        tab.page.evaluate("sessionStorage.clear()")
         tab.page.set_viewport_size(size)
 
 
