@@ -57,7 +57,8 @@ final class ProducerPartition {
         topicBytes = ByteSlice(utf8: topic.name)
     }
 
-    /// The batch that may be sent next on `connection`. A retry travels alone, so that the broker still remembers it.
+    /// The batch that may be sent next on `connection`. A retry travels alone, because a broker recognises only
+    /// duplicates of a producer's last five batches.
     func next(on connection: BrokerConnection, limit: Int) -> ProducerBatch? {
         if inFlight == 0 { return batches.first }
         guard isHealthy, gap == .none, inFlight < min(limit, batches.count), batches[inFlight].attempts == 0,

@@ -17,8 +17,8 @@ package final class GatewayHub {
     package let node: Node
     package let settings: GatewaySettings
     package let authorizer: Authorizer
-    /// Whether `requiresImport` still keeps clients waiting. Without its bindings, a message would be confirmed and
-    /// dropped. Without its queues, a client could create a topic with such a name.
+    /// Whether `requiresImport` still keeps clients waiting. Before RabbitMQ's definitions are imported, a message
+    /// would find no binding and be dropped, and a client could create a topic with the name of a future queue.
     package private(set) var awaitsImport: Bool
     package let metrics = GatewayMetrics()
     package private(set) var recentRisks = RecentRisks()
@@ -146,7 +146,7 @@ package final class GatewayHub {
     /// Log index of the last deletion of a virtual host. When it changes, sessions must check their virtual hosts.
     package var hostDeletedAt: UInt64 { broker.hostDeletedAt }
 
-    /// Whether a spool has created this outbox.
+    /// Whether a spool has this outbox, a queue of publishes that await forwarding.
     package func hasOutbox(_ name: QueueName) -> Bool { broker.number(ofQueue: name) != nil }
 
     package var connectionCount: Int { links.count }
@@ -318,8 +318,8 @@ package final class GatewayHub {
         waiting.reviewDelayed()
     }
 
-    /// Whether the process has just woken from a long stall. It is `ClientLink.isAbandoned` for requests without a
-    /// link: the caller drops a request whose client has hung up.
+    /// Whether the process has just woken from a long stall. If so, the admin port drops requests whose clients
+    /// have disconnected. Ports with a `ClientLink` use its `isAbandoned` instead.
     package var hasJustWoken: Bool {
         node.clock.inputTime - stalls.earliestArrival >= StallDetector.tolerance + StallDetector.abandonmentDelay
     }

@@ -14,11 +14,12 @@ package struct GroupPosition: Equatable, Sendable {
     /// The commit that has set `offset`; nil if acknowledgements have moved the position since.
     package let commit: CommittedOffset?
     /// Number of offsets that were deleted before the group had finished them. A group's first position in a topic also
-    /// counts for the partitions without a position.
+    /// includes that number for the partitions in which the group has no position.
     package private(set) var missed: Int64 = 0
     /// False if the group has no commit here, and has running Kafka consumers that may have begun at the end.
     package private(set) var isKnown = true
-    /// Gaps before the position. Only `GroupRecord.countedPositions` sets this.
+    /// Offsets that the group has committed past, although the leader saw no fetch of them. Only
+    /// `GroupRecord.countedPositions` sets this.
     package fileprivate(set) var note: PartitionNote?
 
     /// Same as `offset`, except after a commit beyond the partition's end.

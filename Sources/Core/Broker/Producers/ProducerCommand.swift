@@ -9,9 +9,10 @@ package enum ProducerCommand: Equatable, Sendable {
     /// their state in partitions, and the names of deleted topics that they may have written to.
     case expire(before: Int64, in: SlotRange = .all)
     /// Forgets the states of an owner's producers in the partitions to which they last wrote before this time
-    /// (milliseconds since 1970). The owner needs the room. Producers with an open transaction stay.
+    /// (milliseconds since 1970). The owner is near its quota. Producers with an open transaction stay.
     case evict(owner: Principal, before: Int64, in: SlotRange)
-    /// Lets new ids continue at a random number. Each leader logs this before it assigns its first id.
+    /// Lets new ids continue at a random number. Each leader logs this before it assigns its first id, so a log
+    /// that has lost its end does not assign the same ids again.
     case startSeries(random: UInt64)
     /// Expires all producer ids, and fences all transactional producers. Partitions keep their producer states.
     ///

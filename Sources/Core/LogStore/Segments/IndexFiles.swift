@@ -59,9 +59,8 @@ struct IndexFiles {
 
     mutating func scheduleRemoval(of path: String) { outdated.append(path) }
 
-    /// Job that removes the outdated files; nil if there are none, or while such a job runs. No index file is
-    /// written until the job has ended. A removal through `DiskQueue.submit` could follow such a write, and delete the
-    /// new file.
+    /// Job that removes the outdated files; nil if there are none, or while such a job runs. Until it has ended,
+    /// `LogStore.mayWriteIndexes` is false. Otherwise a late removal could delete a new file with the same name.
     mutating func takeRemovalJob() -> MaintenanceJob? {
         if outdated.isEmpty || isRemoving { return nil }
         let paths = outdated

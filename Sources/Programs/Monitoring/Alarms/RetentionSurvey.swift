@@ -7,14 +7,14 @@ package struct RetentionFinding {
     package let group: ByteString
     package let topic: ByteString
     package var unread: Int64 = 0
-    /// Number of offsets that are beyond the retention, and that the group has not passed.
+    /// Number of offsets that are due for deletion, but that the group has not finished.
     package var overdue: Int64 = 0
     /// Time until retention reaches the first unread record; nil if that is not near.
     var timeLeft: Duration?
     /// Bytes that a partition can take until retention reaches the first unread record; nil if that is not near.
     var bytesLeft: Int64?
 
-    /// Whether the group keeps more records than `other`. The name decides a tie, so that all nodes agree.
+    /// Whether the group delays the deletion of more records than `other`. The name decides a tie, so all nodes agree.
     func holdsMore(than other: RetentionFinding) -> Bool {
         (overdue, unread, other.group, other.topic) > (other.overdue, other.unread, group, topic)
     }

@@ -3,8 +3,8 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 
-/// Delivers Kafka topics as a transactional producer (KIP-98). Stored batches are sent unchanged, except for a new
-/// producer id and sequence number. The progress record goes to a compacted topic named after the transactional id.
+/// Delivers Kafka topics as a transactional producer (KIP-98). Stored batches keep their records, and get a new
+/// header. The progress record goes to a compacted topic named after the transactional id.
 ///
 /// The cluster acknowledges a commit only when it has its `min.insync.replicas`. A commit that a new session finds in
 /// the progress record may lack them. The spool keeps its records until a later commit for their topic succeeds.
@@ -204,6 +204,8 @@ final class TopicSender: Sender {
                     batches[batch].refusal = batches[batch].refusal ?? .one(among: 1, reason: reason)
                     break
                 }
+                // Deduplication needs the time at which the spool has stored the batch. The cluster assigns its own
+                // offsets, so that time travels as the base offset. `forwardedEpoch` tells the cluster to read it.
                 let time = RecordBatch.storedTime(inEpoch: chunk.epoch, near: batches[batch].source.time) ?? 0
                 RecordBatch.assign(baseOffset: time, leaderEpoch: RecordBatch.forwardedEpoch, in: chunk.bytes)
                 try produce(chunk.bytes, count: chunk.offsets.count, to: destination)

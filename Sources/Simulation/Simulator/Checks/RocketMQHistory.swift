@@ -57,12 +57,12 @@ final class RocketMQHistory {
     }
 
     private struct HalfState {
-        /// Whether the first end may be a commit, and whether it may be a rollback.
+        /// Whether the first EndTransaction to take effect may be a commit, and whether it may be a rollback.
         var may = (commit: false, rollBack: false)
         /// True once an end was acknowledged. Ends that are sent later have no effect.
         var isEnded = false
         var checks = 0
-        /// Number of commits that were sent. A low disk may refuse each, and the check before it then does not count.
+        /// Number of commits that were sent. Each allows one more check, because a full disk may have refused it.
         var commits = 0
         var parkedOffset: Int64?
     }

@@ -1,8 +1,8 @@
 import Glibc
 import HoldfastPorts
 
-/// File with the links that `cluster/cut` has cut. Each line has two node ids: the second node drops all frames of the
-/// first.
+/// File with which the script `cluster/cut` simulates a network partition. Each line has two node ids: the second node
+/// drops all frames of the first.
 package enum CutFile {
     package struct ReadError: Error, CustomStringConvertible {
         package let description: String

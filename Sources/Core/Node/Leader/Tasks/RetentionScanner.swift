@@ -16,7 +16,7 @@ struct RetentionScanner {
     /// Time that decides which records are too old, in milliseconds since 1970.
     private var time: Int64 = 0
     private var nextWhileBlocked = Instant.zero
-    /// `DiskSpaceMonitor.round` when the last scan began.
+    /// `DiskSpaceMonitor.round` at the last scan. It advances with the bytes written, so fast writes cause more scans.
     private var round = 0
 
     mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
@@ -42,6 +42,8 @@ struct RetentionScanner {
             nextPartition = part.upperBound < count ? part.upperBound : 0
             if nextPartition == 0 { remaining.removeFirst() }
         }
+        // A redriven message must not vanish. If offset 40 is one and is not settled, a deletion before 100 stops at 40
+        // until it is a dead letter again. Only the queue service knows that, so without it such topics must wait.
         return commands.compactMap { command in
             guard case .records(.expire(let key, let offset)) = command else { return command }
             guard let allowed = replica.leader?.queueService?.prepareRetention(at: key, before: offset) else {

@@ -7,7 +7,7 @@ import HoldfastOperations
 
 extension ConsumerProtocolGroup {
     /// Handles a ConsumerGroupHeartbeat request whose fields the caller has validated. `id` is the member id in the
-    /// request, or a new id if the request has none. `matches` belongs to the member's pattern.
+    /// request, or a new id if the request has none. `matches` has the topics that match the member's regex.
     func heartbeat(
         _ request: ConsumerGroupHeartbeatRequest, id: ByteString, client: GroupClient, matches: TopicMatches?,
         now: Instant, reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void

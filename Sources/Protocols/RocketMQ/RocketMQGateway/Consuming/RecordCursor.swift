@@ -7,8 +7,8 @@ import HoldfastRocketMQWire
 
 /// Decodes the batches of one read in small steps. It is a value, so a step may run on any thread.
 ///
-/// Stored batches are input: a Kafka client may have written anything into them. A record whose headers are too many
-/// or cannot be read comes without them, and `lacksHeaders`. The rest of a batch that cannot be decoded comes as one
+/// Stored batches are untrusted: a Kafka client may have written anything. A record whose headers are too many or
+/// cannot be read comes without them, and `lacksHeaders`. The rest of a batch that cannot be decoded comes as one
 /// `StoredBatch.placeholder`.
 struct RecordCursor: Sendable {
     /// The records that one step may take.
@@ -72,7 +72,7 @@ struct RecordCursor: Sendable {
         var bytes = 0
         let start = offset
         while !isAtEnd, step.records.count < limits.count, !step.needsOtherThread {
-            // A step passes at least one record, so a reader gets on even if its cursor is never cached.
+            // A step covers at least one record, so a reader makes progress even if its cursor is never cached.
             if step.work >= Self.maximumWork, offset > start { break }
             guard let (record, size) = next else {
                 if batch == nil { openBatch(&step, isOnEventLoop: isOnEventLoop) } else { decodeRecord(&step) }

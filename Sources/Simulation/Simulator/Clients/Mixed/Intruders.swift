@@ -6,8 +6,8 @@ import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
-/// Kafka client of the intruder of `Tenants`. It uses the producer ids and transactional ids of others, and fills her
-/// quotas. It reads the ids from the leader's state, because a real client can guess them.
+/// Kafka client of the hostile user in `Tenants`. It uses the producer ids and transactional ids of others, and fills
+/// her quotas. It reads the ids from the leader's state, because a real client can guess them.
 final class ProducerIntruder: KafkaClient {
     /// Names of her transactional ids and groups. They are more than her quotas can hold.
     private static let ownNames: [ByteString] = (0..<64).map { "\(Tenants.intruder)-\($0)" }
@@ -121,7 +121,7 @@ final class HalfMessageIntruder: RemotingClient {
         super.init(name: "intruder with RocketMQ", simulation: workload.simulation, random: random)
     }
 
-    /// Checks U1 with all the right numbers: at once, and again later, when another node may lead.
+    /// Tries to end another user's transaction (U1): at once, and again later, when another node may lead.
     func end(_ number: Int, of group: ByteString, offset: Int64, locator: Int64, commits: Bool) {
         let header = EndTransactionRequest.of(
             workload.message(number).uniqueKey, group: group, offset: offset, locator: locator,

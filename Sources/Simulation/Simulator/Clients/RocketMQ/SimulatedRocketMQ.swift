@@ -42,7 +42,7 @@ final class SimulatedRocketMQ {
         // A request can meet several pauses that are each too short to count as a delay.
         history.patience = UInt64(
             (simulation.plan.rocketMQSettings.sendTimeout + .milliseconds(2_500)).wholeMicroseconds)
-        // A node's clock may be slow by a tenth.
+        // In microseconds, plus 20 %: a node's clock may run 10 % slow.
         let lifetime = UInt64(simulation.plan.rocketMQSettings.consumers.offsetLifetime.wholeMilliseconds) * 1_200
         groupHistories = plan.groups.map { RocketMQGroupHistory($0, messages: history, offsetLifetime: lifetime) }
     }
@@ -219,7 +219,7 @@ final class SimulatedRocketMQ {
             request.isOwed = true
         }
         let reader = addReader()
-        // A send-back may still be on its way, so the history gets time to become right.
+        // A send-back may still be in flight, so the audit is repeated until it passes.
         guard
             simulation.wait(for: {
                 simulation.pendingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions)

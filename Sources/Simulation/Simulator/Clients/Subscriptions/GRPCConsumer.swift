@@ -41,7 +41,7 @@ final class GRPCConsumer: GRPCClient, Subscriber {
         call(.receiveMessage, request.finish(), at: machine) { [unowned self] code, responses in
             let answer = try responses.filter { $0.has(2) }.map { try record(try $0.message(2), take) }
             if isRepeated, !answer.isEmpty { simulation.coverage[.takeRepeated] += 1 }
-            // The consumer drops some answers, as if they were lost. Only so does the history know what they had.
+            // Some responses count as lost. They are dropped only here, after the history has recorded their messages.
             let isLost = !answer.isEmpty && !group.workload.isClosing && random.chance(perMille: 100)
             if !isLost, code == .ok || code == .messageNotFound {
                 group.process(answer, by: self, mayForget: !isPush)
