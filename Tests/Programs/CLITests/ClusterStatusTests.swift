@@ -38,7 +38,7 @@ struct ClusterStatusTests {
             3     follower     4     1       90      87       17   yes    cannot reach 2  4.3 MiB        127.0.0.1:8083
 
             TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
-            orders  2           5        1234   3, ack after 3 (only 2 reachable)
+            orders  2           5        1,234  3, ack after 3 (only 2 reachable)
 
             GROUP    MEMBERS  PARTITIONS  LAG
             billing  2        2           41

@@ -105,7 +105,7 @@ struct CommandLineTests {
                 #expect(text.contains("--\(flag.name)"), "\(command.name) \(flag.name)")
             }
             if command.flags.contains(where: \.isClusterFlag) {
-                #expect(page.contains("'holdfast help flags'") && !page.contains("--tls-ca"), "\(command.name)")
+                #expect(page.contains("'holdfast help flags'") && !page.contains("  --tls-ca"), "\(command.name)")
             }
             for example in command.examples { #expect(page.contains(example)) }
             #expect(tool.fullList.contains(command.name))

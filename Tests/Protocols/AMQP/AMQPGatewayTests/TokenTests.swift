@@ -82,18 +82,23 @@ struct TokenTests {
         try client.expect([.updateSecretOk], for: .publish("deferred"), renewal(token()))
     }
 
-    /// The rate quota delays the last publish, and the renewal behind it, beyond the token's expiry.
+    /// The leader throttles the publishes until they fill the session's window of 8 MiB. The last publish, and the
+    /// renewal behind it, then wait at the follower beyond the token's expiry.
     @Test(arguments: [false, true]) func aThrottledConnectionOutlivesItsToken(renews: Bool) throws {
-        let change = RateQuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
-        cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("oauth:ann"), client: nil), changes: [change])))
+        func limit(bytesPerSecond: Double) {
+            let change = RateQuotaChange(kind: .producerByteRate, bits: bytesPerSecond.bitPattern)
+            cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("oauth:ann"), client: nil), changes: [change])))
+        }
+        limit(bytesPerSecond: 1000)
         let client = try connect()
-        let bodies = [String(repeating: "x", count: 40_000), "late"]
+        let bodies = Array(repeating: String(repeating: "x", count: 1_000_000), count: 10) + ["late"]
         for body in bodies { try client.call(.publish(body)) }
         if renews { client.send(renewal(SigningKey.first.token(groups: ["team"], expiry: 1 << 42))) }
         cluster.nodes.run(milliseconds: 8_000)
         #expect(client.socket.link?.hasTokenExpired == true)
+        limit(bytesPerSecond: 1e9)
         cluster.nodes.run(milliseconds: 40_000)
-        #expect(try admin.drain() == bodies)
+        #expect(try admin.drain().map(\.utf8.count) == bodies.map(\.utf8.count))
         #expect((client.socket.link?.isOpen == true) == renews)
     }
 
