@@ -115,6 +115,8 @@ package final class Importer {
             "reading max-request-bytes", [resource], request: { DescribeConfigsRequest(resources: $0) },
             outcomes: \DescribeConfigsResponse.results
         ).first.required("the broker")
+        // A node describes only its own settings. After a failover, the request has reached another one.
+        if result.errorCode == .invalidRequest { throw HoldfastError.temporary("the leader has changed; try again") }
         try result.errorCode.check("Holdfast: reading max-request-bytes", result.errorMessage)
         let limit = try (result.configs.first?.value.flatMap { Int($0) }).required("max-request-bytes")
         return min(limit, Self.maximumEntryBytes) - 2 * Copier.overheadBytes
