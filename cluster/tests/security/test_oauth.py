@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from types import SimpleNamespace
 
 import pika
 import pytest
@@ -13,6 +14,7 @@ from holdfast_cluster.testing.background import load
 from holdfast_cluster.testing.clusters import addresses, delete_checked, follower, start_cluster, wait_applied
 from holdfast_cluster.testing.commands import allow, command, run, tool
 from holdfast_cluster.testing.identity_provider import Key, Provider
+from holdfast_cluster.testing.importing import run_import
 from holdfast_cluster.testing.token_clients import ConfluentClient, KafkaPythonClient, PikaClient, amqp, expiry
 from holdfast_cluster.waiting import wait_until
 
@@ -142,6 +144,17 @@ def test_the_command_line_renews_its_token(cluster, provider, tmp_path):
     assert [writer.returncode for writer in writers] == [0, 0]
     assert total(cluster, "holdfast_oauth_ended_connections_total") == ended
     assert run("consume", "team-cli", *login)[1] == "line\n" * count
+
+
+def test_an_import_reads_its_source_with_a_token(cluster, provider, new_cluster, tmp_path):
+    file = tmp_path / "token"
+    file.write_text(provider.token(seconds=600))
+    Api(cluster.leader(), provider.token())("/topic/create", name="team-moved", partitions=1)
+    source, destination = SimpleNamespace(bootstrap=addresses(cluster, SASL)), new_cluster(nodes=1)
+    flags = ("--topics", "team-moved", "--from-oauth-token-file", file, "--finish")
+    assert "--from-login" in run_import(source, destination, *flags, "--from-login", "ann", code=2).text
+    run_import(source, destination, *flags)
+    assert "team-moved" in command(destination, "topic", "list")
 
 
 def test_a_flood_of_forged_tokens_does_not_reach_the_provider(cluster, provider):

@@ -293,12 +293,14 @@ package struct ClusterSelection: Sendable {
         return try isOn("tls") || tls != TLSSettings() ? tls : nil
     }
 
+    static func oauthCredentials(file: String) throws(CommandError) -> SASLCredentials {
+        _ = try Password.readOAuthToken(file: file)
+        // Another program replaces the file, so each login and each renewal reads it again.
+        return .oauth { try Password.readOAuthToken(file: file) }
+    }
+
     private func saslCredentials() throws(CommandError) -> SASLCredentials? {
-        if let file = try oauthTokenFile() {
-            _ = try Password.readOAuthToken(file: file)
-            // Another program replaces the file, so each login and each renewal reads it again.
-            return .oauth { try Password.readOAuthToken(file: file) }
-        }
+        if let file = try oauthTokenFile() { return try Self.oauthCredentials(file: file) }
         guard let user else { return nil }
         let name = value("sasl-mechanism") ?? SASLCredentials.Mechanism.scramSHA512.name
         guard let mechanism = SASLCredentials.Mechanism.withPassword.first(where: { $0.name == name }) else {

@@ -14,9 +14,13 @@ extension ClusterSelection {
         if let limit = try ClusterSelection(arguments).timeoutMilliseconds() {
             settings.operationTimeout = .milliseconds(limit)
         }
+        try arguments.allowOne(of: "from-login", "from-oauth-token-file")
+        if let file = arguments.given("from-oauth-token-file") {
+            settings.credentials = try oauthCredentials(file: file)
+        }
         guard let user = arguments.given("from-login") else { return settings }
         let mechanism = try arguments.choice(
-            "from-sasl-mechanism", among: SASLCredentials.Mechanism.allCases.map { ($0.name, $0) })
+            "from-sasl-mechanism", among: SASLCredentials.Mechanism.withPassword.map { ($0.name, $0) })
         guard
             let password = try arguments.given("from-password-file").map(Password.read)
                 ?? Environment.variables[sourcePasswordVariable]
