@@ -27,13 +27,13 @@ package struct QueueReport: Sendable {
     /// The policy that applies; nil if there is none, or if this node does not lead.
     package let policy: Policy?
     package let isMuted: Bool
-    /// Value of `RestoredMessages.isCopy`.
+    /// Whether the queue was restored from a backup under another name (`RestoredMessages.isCopy`).
     package let isRestoredCopy: Bool
 }
 
 extension Replica {
     /// State of a queue; nil if it does not exist. On a node that is not the leader, all unsettled messages count as
-    /// ready, and the other numbers are 0, except for the pending list.
+    /// ready. `counts`, `losses` and `pending` then come from the replicated state, and the other statistics are 0.
     package func report(ofQueue name: QueueName) -> QueueReport? {
         if let manager = leader?.queues { return manager.report(of: name) }
         guard let number = broker.number(ofQueue: name), let queue = broker.queue(ofTopic: number) else { return nil }

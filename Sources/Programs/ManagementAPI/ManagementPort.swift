@@ -226,7 +226,8 @@ package final class ManagementPort: AdminHandler {
         let own = users[account] ?? (FairQueue(concurrency: Self.requestsPerUser), FairQueue(), 0)
         users[account, default: own].count += 1
         var slots: [() -> Void] = []
-        // A queue can release the reply while it changes, so the slots are returned later.
+        // `onEnd` can run inside a `FairQueue` that drops the job of a disconnected client. Returning a slot there
+        // would re-enter the queue, so it is deferred.
         reply.onEnd = { [self] in
             context.loop.soon { [self] in
                 users[account]?.count -= 1

@@ -36,7 +36,7 @@ extension Permissions {
     /// Whether an access rule or a virtual host permission allows the action. A deny rule takes precedence over both.
     package func allow(_ action: QueueAction, on name: QueueName, isExchange: Bool = false) -> Bool {
         if areUnlimited { return true }
-        // Only its key opens a reply queue, not its name.
+        // A direct reply needs the secret reply key. The queue's name is not enough, because lists and logs show it.
         if action == .publishByName, name.isForReplies { return false }
         let topic = name.topicName
         if allow(action.operation, .topic, topic) || action == .inspect && allow(.create, .topic, topic) { return true }

@@ -2,8 +2,8 @@ import HoldfastBroker
 import HoldfastNode
 import HoldfastOperations
 
-/// Memory of a node's appends and calls that have no result yet. A user's sessions stop reading at half of its memory
-/// quota. Each may read one more request after that, so only the whole quota refuses one.
+/// Memory of a node's appends and calls that have no result yet. At half of a user's memory quota, its sessions stop
+/// reading. Each session may still read one more request, so requests are refused only when the whole quota is used.
 final class ProxyBudget {
     /// Memory that each append or call needs besides its bytes, in bytes.
     private static let overheadBytes = 512

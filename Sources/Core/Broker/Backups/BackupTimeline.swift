@@ -50,7 +50,8 @@ package struct BaseBackup: Hashable, Sendable {
 /// A base backup that has not expired.
 package struct KeptBaseBackup: Equatable, Sendable {
     package let base: BaseBackup
-    /// Latest time at which the base backup can have been made, in milliseconds since 1970. It expires by this time.
+    /// Latest time at which the base backup can have been made, in milliseconds since 1970. Its age, which is compared
+    /// with `BackupSettings.keepTime`, counts from this time.
     package let madeAtMs: Int64
     /// `Broker.digestFormat` of the state. An upgrade changes it, and the leader then makes a new base backup.
     package let format: UInt32
@@ -129,8 +130,8 @@ package struct BackupTimeline: Equatable, Sendable {
 
     package var writer: WriterID { writers[writers.count - 1] }
 
-    /// Lowest `first` that a new base backup may have. Nodes differ on their first live entry, and the bucket may have
-    /// lost the entries before the highest one so far.
+    /// Lowest `first` that a new base backup may have. If the newest one starts at entry 500, a sweep may delete the
+    /// entries before 500. So a new leader must not start at 400, even if it still counts that entry as live.
     package var threshold: UInt64 { max(start, baseBackups.last?.base.first ?? 0) }
 
     /// Last entry through `applied` that is not one of the backup's own commands.
@@ -140,8 +141,8 @@ package struct BackupTimeline: Equatable, Sendable {
         if removals.count < Self.maximumRemovals, removals.last != removal { removals.append(removal) }
     }
 
-    /// Whether the log may still get the remote segment `id`. Any other segment of the timeline is named by now, or is
-    /// garbage.
+    /// Whether a later entry may still add the remote segment `id`: the current writer has neither logged nor released
+    /// its counter. Any other segment of this timeline has been logged already, or never will be and is garbage.
     package func expects(_ id: RemoteSegmentID) -> Bool {
         id.timeline == self.id && id.writer == writer && id.counter > segmentCounter
     }
@@ -352,15 +353,16 @@ extension BrokerState {
         noteRemoval(kind, of: directory.topics[slot].name)
     }
 
-    /// Notes that the topic in `slot` keeps fewer records than with the settings `old`. Remote segments that are
-    /// deleted with `remote.storage.enable` have their own note.
+    /// Notes a removal if the topic in `slot` keeps fewer records than with the settings `old`. Turning off
+    /// `remote.storage.enable` does not count here, because `deleteDisabledRemoteSegments` notes that.
     mutating func noteRetention(ofTopicAt slot: Int, replacing old: TopicSettings) {
         var new = directory.topics[slot].settings
         new.copyTiering(from: old)
         if !new.isQueue, new.removesMore(than: old) { noteRemoval(.retentionLowered, of: directory.topics[slot].name) }
     }
 
-    /// Notes a policy that may drop messages which its `old` version keeps. Only the leader knows its queues.
+    /// Notes a removal if `policy` may drop messages that its `old` version keeps, as with a lower `max-length`. This
+    /// compares only the two versions, because only the leader knows which queues a policy applies to.
     mutating func noteLimits(of policy: Policy, replacing old: Policy?) {
         let hasSameQueues = old?.pattern == policy.pattern && old?.target == policy.target
         let before = hasSameQueues && old?.priority == policy.priority ? old?.definition : nil

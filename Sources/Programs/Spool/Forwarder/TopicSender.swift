@@ -32,7 +32,8 @@ final class TopicSender: Sender {
     let logger: any SpoolLog
     let transactionBytes = Int.max
     let copiesTopicTypes: Bool
-    /// Checkpoints whose commit may lack copies. Each progress record repeats them, because their records stay.
+    /// Checkpoints whose commit may not have reached `min.insync.replicas` nodes. Each progress record repeats them,
+    /// because the spool still keeps their records.
     private var unconfirmed: [KeptCheckpoint] = []
     private var nextCopyCheck = Instant.zero
     /// Topics of `unconfirmed` that the last check has left out, because the spool may not write to them.
@@ -47,7 +48,7 @@ final class TopicSender: Sender {
     var partitionCounts: [ByteString: Int] = [:]
     /// Topics with fewer partitions in the cluster than in the spool. A warning is logged once for each.
     var topicsWithFewerPartitions: Set<ByteString> = []
-    /// Missing topics that an unreachable shard may have, with the cluster's reason.
+    /// Topics that the cluster will not create yet, because an unreachable shard may have them. Values are the reasons.
     var heldTopics: [ByteString: String] = [:]
     /// Times of the next check of the connection, copy of all topics, and check of `heldTopics`.
     var due: (check: Instant, copy: Instant, held: Instant) = (.zero, .zero, .zero)

@@ -66,7 +66,8 @@ package struct ShareOperations {
             // After a change of the rules, the client's next request checks them. So a denied client locks no record.
             permissions.areUnlimited || replica.broker.acls.changedAt == rulesChangedAt ? demand() : .gone
         } _: { result in
-            // A dead-letter topic may have got a new source during the wait, without any change of the rules.
+            // Check again, even if the rules are unchanged. Reading a dead-letter topic needs permission for all topics
+            // that its records come from, and another such topic may have been added during the wait.
             let check = { (taken: TakenMessages) -> Answer in
                 let error = Self.refusal(name, taken.key.topic, group, topics[taken.key.topic])
                 return error.map { .refused(taken.key, $0) } ?? .taken(taken)
@@ -98,8 +99,8 @@ package struct ShareOperations {
         }
     }
 
-    /// Ends the pending take of a session, and releases its locks. The grant may have become invalid: the records must
-    /// return to the group all the more.
+    /// Ends the pending take of a session, and releases its locks. The grant is not checked, because a client that has
+    /// lost its permission must still return its records to the group.
     package func endSession(token: UInt64, group: Grant) {
         queues?.subscriptions.endSession(group: group.name, token: token)
     }

@@ -8,8 +8,8 @@ struct RocketMQPartition: Hashable, CustomStringConvertible {
     var description: String { "\(topic)/\(index)" }
 }
 
-/// Times at which machines were cut off: no other node had a connection to them. A request that such a machine has
-/// passed on before is in some log by then, or is lost.
+/// Times at which machines were cut off: no other node had a connection to them. A request that the machine
+/// forwarded to the leader before such a time is either in some node's log by then, or is lost.
 final class Isolations {
     private var times: [Int: [UInt64]] = [:]
 

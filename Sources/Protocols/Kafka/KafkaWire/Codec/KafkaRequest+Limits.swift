@@ -42,8 +42,8 @@ extension ApiKey {
     /// second for all lists inside these elements, and so on. Deeper lists must be empty.
     ///
     /// A request that asks about topics, partitions, groups, transactions or producers can name all those of a full
-    /// cluster. Requests that change metadata have room above the items that the gateway serves, so that a client gets
-    /// an error for each further item.
+    /// cluster. A request that changes metadata may list more items than the gateway will process, so that the client
+    /// gets an error for each excess item.
     package func listLimits(version: Int16) -> ListLimits {
         let topics = ListLimits.allTopics
         let partitions = ListLimits.allPartitions

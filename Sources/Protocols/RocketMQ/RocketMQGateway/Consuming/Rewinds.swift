@@ -17,8 +17,9 @@ import HoldfastRocketMQWire
 /// pulls there:
 /// 1. A consumer reads messages 0 to 99, so its reach is 100. Its send-back of message 40 fails: the ceiling is 40.
 /// 2. It pulls at 100, and commits 100. The node ignores the commit.
-/// 3. The node *probes* the consumer until it has finished all its messages (see `Replay`). The client tracks messages
-///    by offset. With two copies of one message at once, it would take both for finished when the first one is.
+/// 3. The node *probes* the consumer: it responds with a *marker* as the next offset, here 2^60 + 100. The client pulls
+///    there, but commits the marker only if it has finished all its messages. The node repeats this until it does,
+///    because the client tracks messages by offset: finishing one copy of a message would finish both.
 /// 4. The node responds with 40 as the next offset, and the consumer gets 40 to 99 again. During this *replay*,
 ///    `Replay` decides which commits count.
 ///
@@ -42,7 +43,8 @@ final class Rewinds {
         var needsReplayEnd: Set<UInt64> = []
     }
 
-    /// Number of partitions that a session keeps even if the node has reached its limit.
+    /// Once `count` has reached the node's limit of pulls, a session that adds a partition loses its reach in all the
+    /// others, unless it has fewer than this many.
     private static let guaranteedPartitions = 64
 
     private unowned let gateway: RocketMQGateway
@@ -83,7 +85,8 @@ final class Rewinds {
         return !gateway.isStopping && offset <= min(reach(key, grant, of: session), partitions[key]?.ceiling ?? .max)
     }
 
-    /// Whether the consumer would skip each message that it fails on, because messages have no address to return to.
+    /// Whether all of the consumer's send-backs would fail, so that it would skip those messages. The client sends them
+    /// to the address in the message (`storeHost`), which is 0.0.0.0 if this node advertises no IPv4 address.
     func lacksReturnAddress(_ key: Key, _ grant: ConsumerGrant, _ session: RocketMQSession) -> Bool {
         let listener = session.link.client.listener
         guard session.storeHost.address == 0, !listener.usesTLS else { return false }
@@ -99,7 +102,8 @@ final class Rewinds {
     /// Updates the connection's replay. Call it for each pull, before `allowsCommit` and `check`.
     func onPull(_ pull: PullRequest, _ key: Key, _ grant: ConsumerGrant, by session: RocketMQSession) {
         let position = Replay.position(pull.offset)
-        // A consumer that has reconnected may have been rewound on its old connection, so assume that it was.
+        // A consumer that commits, but has no reach yet, has probably moved here from another connection. It may have
+        // been rewound there, so treat its pulls as a replay.
         let hasMoved = pull.offsetToCommit > 0 && partitions[key]?.reach[session.number] == nil
         // A consumer that pulls at 40 but commits 100 was rewound to 40, and still has its offset from before.
         if hasMoved || Replay.position(pull.offsetToCommit) > max(position, 0) {
@@ -180,8 +184,9 @@ final class Rewinds {
         }
     }
 
-    /// Ends the check of a pull without a gap. A replay that has reached the partition's end gets a probe, and the
-    /// answer to a probe leads back to the consumer's position.
+    /// Last step of `check`, for a pull that skips no message. It is served, except in two cases:
+    /// - A pull at a marker, such as 2^60 + 100, is redirected to the consumer's real position, 100.
+    /// - A consumer whose replay has reached the partition's end is probed, to learn whether its commit can count.
     private func probeOrServe(
         _ pull: PullRequest, _ key: Key, _ grant: ConsumerGrant, _ session: RocketMQSession,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
