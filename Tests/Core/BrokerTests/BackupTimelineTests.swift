@@ -84,4 +84,14 @@ import Testing
         let noted = broker.backups.timeline?.removals.map { "\($0.entry) \($0.name)" }
         #expect(noted == ["4 t", "5 p", "8 t", "9 p", "10 t"])
     }
+
+    @Test mutating func onlyAShorterMaximumAgeIsNoted() throws {
+        try log(.begin(TimelineID(1), token: 1, first: 1, reason: nil))
+        for age: ByteString in ["7D", "1M", "48h"] {
+            let policy = Policy(
+                name: "p", pattern: "", priority: 0, target: .queues, definition: ["max-age": .text(age)])
+            try apply(.virtualHosts(.changePolicy("/", .set(policy))))
+        }
+        #expect(broker.backups.timeline?.removals.map(\.entry) == [2, 4])
+    }
 }

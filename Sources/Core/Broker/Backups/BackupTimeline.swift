@@ -369,7 +369,8 @@ extension BrokerState {
         let limits: [ByteString] = ["message-ttl", "expires", "max-length", "max-length-bytes", "max-age"]
         let isLower = policy.definition.fields.contains { field in
             guard limits.contains(field.name), field.value != before?[field.name] else { return false }
-            return field.value.integer ?? 0 < before?[field.name]?.integer ?? .max
+            let previous = before?[field.name].flatMap { $0.integer ?? $0.interval } ?? .max
+            return field.value.integer ?? field.value.interval ?? 0 < previous
         }
         if isLower { noteRemoval(.policyLowered, of: policy.name) }
     }
