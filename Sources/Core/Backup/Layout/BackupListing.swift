@@ -97,7 +97,7 @@ package struct BackupListing: Sendable {
         modifiedMs = max(modifiedMs, later.modifiedMs)
     }
 
-    /// Whether `holdfast restore` has stored these objects, and no cluster. There is nothing to restore or to verify.
+    /// Whether the timeline has only the claims that `holdfast restore` stored. There is nothing to restore or verify.
     package var hasOnlyClaims: Bool { count > 0 && count == claims.count }
 
     /// Whether these are the remote segments that `holdfast backup prune` has left for other timelines.
@@ -112,11 +112,12 @@ package struct BackupListing: Sendable {
         return baseBackups.count - 1
     }
 
-    /// Whether an object comes from another cluster with this timeline: from a clone of the volumes.
+    /// Whether another cluster, started from a clone of the volumes, has written to this timeline.
     ///
-    /// The other cluster has a writer that `state` does not know, or its leader still uploads as a writer that `state`
-    /// has replaced. A deposed leader also finds an unknown writer, but it cannot log its conclusion.
-    /// A state without a manifest may be ahead of the log: a power failure can take back its relaxed entries.
+    /// An object is foreign if `state` does not know its writer, or if it has entries from after that writer was
+    /// replaced. A deposed leader mistakes its successor for a clone, but cannot commit the switch to a new timeline.
+    /// For a base backup without a manifest, only the writer is checked: its last entries may be relaxed ones that
+    /// were lost in a power failure.
     package func hasForeignObjects(for state: BackupTimeline) -> Bool {
         let known = state.writers
         func isForeign(_ writer: WriterID, last: UInt64) -> Bool {

@@ -38,7 +38,8 @@ struct BatchAccumulator: Sendable {
 
     private mutating func copy(_ batch: ByteSlice) {
         if copyBuffer.storage.capacity - copyBuffer.count < batch.count {
-            // A large batch ends a buffer, whose unused room no limit counts. So only a full buffer gets a larger one.
+            // Double the bytes used, not the capacity: a large batch flushes the buffer early, and the unused
+            // capacity stays allocated without counting toward any memory limit.
             let capacity = max(batch.count, min(max(expectedBytes, 2 * copyBuffer.count), Self.chunkBytes))
             expectedBytes = max(expectedBytes - capacity, 0)
             flushCopyBuffer()

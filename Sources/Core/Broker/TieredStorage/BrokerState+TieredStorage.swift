@@ -3,7 +3,7 @@ import HoldfastBytes
 /// Commands about remote segments, and the topic setting `remote.storage.enable`.
 extension BrokerState {
     mutating func add(_ segment: RemoteSegment, to key: PartitionKey, generation: UInt64) -> ApplyResult {
-        // A sweep may have deleted a remote segment that its timeline no longer expects.
+        // Refuse an unexpected segment, such as a former leader's upload: it may have been deleted as garbage.
         guard backups.timeline?.accept(segment.id) == true else { return .refused(.staleReplacement) }
         guard let slot = directory.slot(key.topic) else { return .refused(.unknownPartition) }
         guard directory.topics[slot].settings.makesRemoteSegments else { return .refused(.staleReplacement) }
@@ -47,7 +47,8 @@ extension BrokerState {
     }
 
     /// Error if the command would give remote segments to a topic that cannot have them, or delete segments unasked;
-    /// otherwise nil. `apply` checks this, because two commands may each be harmless.
+    /// otherwise nil. `apply` checks this, because two concurrent commands can each be valid alone: one turns on
+    /// compaction, and the other tiered storage.
     func remoteStorageRefusal(of command: Command) -> BrokerError? {
         switch command {
         case .topics(.create(let name, _, _, let overrides, _)):

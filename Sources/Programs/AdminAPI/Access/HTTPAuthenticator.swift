@@ -24,7 +24,7 @@ package struct BasicCredentials {
     package var isDefault: Bool { user == "guest" && password == ByteSlice(utf8: "guest") }
 }
 
-/// Checks the passwords and OAuth tokens at one HTTP port. A worker thread does that, in turns with the other ports.
+/// Checks the passwords and OAuth tokens at one HTTP port. The checks run on a worker thread that all ports share.
 package final class HTTPAuthenticator: AdminHandler {
     private static let maximumCached = 1000
     /// Delay of the response to a wrong password. It slows down guessing.
@@ -32,7 +32,7 @@ package final class HTTPAuthenticator: AdminHandler {
 
     package let context: AdminContext
     private let listener: String
-    /// Last accepted login of each host and user. Each request has the password, and a comparison takes milliseconds.
+    /// Last accepted login of each host and user. Every request repeats the password; a check takes milliseconds.
     private var accepted: [[ByteString]: (hash: ByteString, proof: PasswordProof)] = [:]
     /// Accepted tokens, by their hashes.
     private var acceptedTokens: [ByteString: VerifiedToken] = [:]
@@ -121,7 +121,8 @@ extension AdminHandler {
 }
 
 extension HTTPServerSettings {
-    /// Makes room for an OAuth token in each request, if the node takes such tokens. The Basic scheme adds a third.
+    /// Makes room for an OAuth token in each request, if the node takes such tokens. A token that is sent as a Basic
+    /// password is Base64-encoded, which makes it a third longer.
     package mutating func allowTokens(of hub: GatewayHub) {
         guard hub.tokens != nil else { return }
         let room = JSONWebToken.maximumBytes / 3 * 4

@@ -113,8 +113,9 @@ package final class RestoreResource: AdminHandler {
         return RestoreProgress(topic: number, source: plan.source, appends: true)
     }
 
-    /// Commands that prepare a new topic or queue. The progress comes last, because no record is stored without it. So
-    /// a permission on a group alone never opens a record, and no restore ends without its settings.
+    /// Commands that prepare a new topic or queue. `saveRestore` comes last, because `append` needs it. So the settings
+    /// and `Topic.sources` are in place before the first record. Without the sources, a user could read a group's dead
+    /// letters without permission to read the topics that they came from.
     private func commands(
         for plan: RestorePlan, _ settings: [ConfigEntry], _ name: ByteString, _ topic: UInt32
     ) throws(AdminError) -> [Owned] {
@@ -133,8 +134,8 @@ package final class RestoreResource: AdminHandler {
     }
 
     /// Finds the policy that a queue needs for its settings in the backup, and a warning for the operator. Both are nil
-    /// if the current policies give it these settings. The old policy cannot become arguments: clients declare the
-    /// queue again, and need the same ones.
+    /// if the current policies give it these settings. The settings cannot be restored as queue arguments: a client
+    /// that redeclares the queue with its original arguments would be refused.
     private func policy(for plan: RestorePlan, _ manager: QueueManager) throws(AdminError) -> (Policy?, String?) {
         guard let queue = plan.queue else { return (nil, nil) }
         var original = queue
@@ -198,7 +199,7 @@ package final class RestoreResource: AdminHandler {
         throw .outcomeUnknown
     }
 
-    /// Adds a binding, or the position of a group. A position that the group has taken meanwhile stays.
+    /// Adds a binding, or the position of a group. If the group already has a position there, it keeps it.
     package func attach(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let attachment: RestoreAttachment = try decode(parameters.body)
         let topic = attachment.topic

@@ -16,8 +16,10 @@ extension OffsetOperations {
         resetRunning(offsets, group: group, as: kind, for: permissions, by: user, completion: completion)
     }
 
-    /// Resets a group whose members can follow a reset. `kind` is that of the subscriptions in topics that are new to a
-    /// group without subscriptions; with nil, such a group gets committed offsets.
+    /// Like `reset`, but allows members, such as RocketMQ consumers that the caller notifies afterwards.
+    ///
+    /// In a topic where the group has no position yet, a share or POP group gets a subscription of its own kind. Any
+    /// other group gets one of `kind`. With nil it gets committed offsets, unless it has `share.auto.offset.reset`.
     package func resetRunning(
         _ offsets: [CommittedOffset], group: ByteString, as kind: Subscription.Kind? = nil,
         for permissions: Permissions,
@@ -70,7 +72,8 @@ extension OffsetOperations {
                 || !replica.broker.configs[.group(group)].isEmpty
         else { return [] }
         let record = replica.broker.record(ofGroup: group)
-        // Committed offsets would send the partitions that the reset does not name to their log start.
+        // Prefer a subscription in a new topic. After a plain commit for partition 0, a share consumer would read
+        // partition 1 from its log start, even with `share.auto.offset.reset=latest`.
         lazy var newKind = record.kind?.subscriptionKind ?? wanted ?? record.configuredStart.map { _ in .kafka }
         var restarts: [Restart] = []
         for (topic, own) in Dictionary(grouping: offsets, by: \.key.topic).sorted(by: { $0.key < $1.key }) {

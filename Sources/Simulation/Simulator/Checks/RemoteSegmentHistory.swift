@@ -118,7 +118,7 @@ struct RemoteSegmentHistory {
         for var rest in pieces {
             while !rest.isEmpty {
                 let header = try RecordBatch.framedHeader(rest)
-                // A move during the upload may drop a stream's empty batches, or add some.
+                // Skip empty batches: moving a stream's batches in the log during the upload may drop or add some.
                 if header.recordCount > 0, header.lastOffset >= offsets.lowerBound,
                     header.baseOffset < offsets.upperBound
                 {

@@ -76,7 +76,8 @@ private struct RecordDeletion {
         guard let topic, index >= 0, Int(index) < topic.partitions.count else {
             return .ready(.init(failing: index, .unknownTopicOrPartition))
         }
-        // As in Kafka, records of a topic that is only compacted cannot be deleted. An import follows its source.
+        // As in Kafka, records of a topic that is only compacted cannot be deleted. A topic that is being imported is
+        // exempt, so that its log start can follow the source cluster's.
         if topic.settings.compacts, !topic.settings.deletesOldRecords, !topic.settings.isImporting {
             return .ready(.init(failing: index, .policyViolation))
         }
