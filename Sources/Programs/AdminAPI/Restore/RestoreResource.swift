@@ -13,7 +13,8 @@ import HoldfastRecords
 import HoldfastReports
 import HoldfastSystemIO
 
-/// Requests of `holdfast restore-topic`. A caller may retry each of them after an unknown outcome.
+/// Requests of `holdfast restore-topic`. A caller may retry each of them after an unknown outcome. If a failover has
+/// interrupted `begin`, the retry can find an empty topic without progress, which the operator is told to delete.
 ///
 /// The batches bypass the checks for producers. Those would replace timestamps, and the exchanges and routing keys of
 /// messages. They would also refuse records that were stored under earlier settings.
@@ -62,9 +63,11 @@ package final class RestoreResource: AdminHandler {
             let settings = plan.settings.filter {
                 $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || hasBucket
             }
-            let isLocal = settings.count < plan.settings.count
-            let warning =
-                isLocal ? "this cluster has no bucket, so its disks keep all records of the topic" : policyWarning
+            var warnings = policyWarning.map { [$0] } ?? []
+            if settings.count < plan.settings.count {
+                warnings.append("this cluster has no bucket, so its disks keep all records of the topic")
+            }
+            let warning = warnings.isEmpty ? nil : warnings.joined(separator: "; ")
             context.audit.record(event, isTrusted: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }
