@@ -8,7 +8,8 @@ public struct ClientSettings: Sendable {
     public var virtualHost = "/"
     /// Interval of AMQP's heartbeats, in whole seconds. Both sides close a connection after two silent intervals.
     public var amqpHeartbeat = Duration.seconds(5)
-    /// Whether the password of a SCRAM login may go to another machine without TLS. AMQP ports have no SCRAM.
+    /// Whether SCRAM credentials may be used for AMQP connections to another machine without TLS. AMQP ports do not
+    /// support SCRAM, so the password is then sent in cleartext.
     public var allowsClearAMQPPassword = false
     /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
@@ -24,8 +25,9 @@ public struct ClientSettings: Sendable {
     public var requestTimeout = Duration.seconds(10)
     /// Time after which a call that keeps failing throws `timedOut`. Records have `ProducerSettings.deliveryTimeout`.
     public var operationTimeout = Duration.seconds(30)
-    /// Time after which a call throws `unreachable` if this client has never reached a broker at that kind of port.
-    /// Raise it if the application may start before its cluster. Calls of `Admin` have this limit in each outage, too.
+    /// Time after which a call throws `unreachable` if this client has never reached a broker with the call's protocol
+    /// (Kafka or AMQP). Raise it if the application may start before its cluster. For calls of `Admin`, the limit also
+    /// applies if the cluster was reachable earlier.
     public var reachTimeout = Duration.seconds(5)
     /// Pause before the first retry. It doubles with every further retry, up to `maximumBackoff`.
     public var backoff = Duration.milliseconds(20)

@@ -1,4 +1,4 @@
-/// Something that the client has done or met, for `ClientSettings.observer`.
+/// An event in the client, such as a new connection or a retry. It is passed to `ClientSettings.observer`.
 public struct ClientEvent: Sendable, CustomStringConvertible {
     /// Kind of an event. Later versions may add kinds.
     public struct Kind: Hashable, Sendable, CustomStringConvertible {
@@ -37,7 +37,7 @@ public struct Statistics: Sendable {
     public internal(set) var connectionsOpened = 0, retries = 0, rebalances = 0
     /// Present size of the buffers of all producers and consumers, in bytes.
     public internal(set) var bufferedBytes = 0
-    /// Number of offsets that the slowest loop of this client has yet to read, by partition.
+    /// Consumer lag in offsets, by partition. If several consumers of this client read a partition, the largest counts.
     public internal(set) var lag: [TopicPartition: Int64] = [:]
 }
 
@@ -45,7 +45,7 @@ public struct Statistics: Sendable {
 public protocol Interceptor: Sendable {
     /// Runs before a record or message is buffered. `destination` is a topic, a queue or an exchange.
     func willSend(headers: inout [Header], to destination: String)
-    /// Runs before a loop gets a record or message. `source` is a topic or a queue.
+    /// Runs before the application receives a record or message. `source` is a topic or a queue.
     func didReceive(headers: [Header], from source: String)
 }
 

@@ -14,7 +14,8 @@ package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvert
     package let kind: Kind
     /// Says which request has failed, why, and what to do. It never contains a secret.
     package let description: String
-    /// Whether the store itself has answered that it is busy or has failed. So its address is right.
+    /// Whether the store has responded with a "busy" or server error. Unlike a timeout, this shows that its address is
+    /// right.
     package let isBusy: Bool
 
     package init(_ kind: Kind, _ description: String, isBusy: Bool = false) {

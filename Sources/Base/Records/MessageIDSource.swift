@@ -1,6 +1,7 @@
 import HoldfastBytes
 
-/// Id of a message, and the content that belongs to a generated id. The pointers are valid only during a callback.
+/// Id of a message. A generated id also comes with the message's content (see `isGenerated`). The pointers are valid
+/// only during a callback.
 package struct FoundID {
     package let id: UnsafeRawBufferPointer
     /// Whether a client library has made the id. RocketMQ's C++ client gives some different messages one `UNIQ_KEY`,
@@ -23,7 +24,7 @@ package final class MessageIDSource: Sendable {
     package let name: ByteString
     /// Whether `UNIQ_KEY` counts if a message has no id that its user has chosen.
     private let usesUniqueKey: Bool
-    /// Whether `name` is that of an id that users choose.
+    /// Whether the application sets the id in `name`. False only for `UNIQ_KEY`, which the client library generates.
     private let isChosen: Bool
     package let isRecordKey: Bool
 
@@ -148,8 +149,9 @@ package final class MessageIDSource: Sendable {
         }
     }
 
-    /// Calls `found` for an AMQP message whose record a Kafka client has copied. Returns false if it has no id, or if
-    /// the client has set its own. `given` is the record's header with the id, which may be one of the `PlainHeaders`.
+    /// Calls `found` for an AMQP message whose record a Kafka client has copied, including the header `hf.amqp`
+    /// (`bytes`). `given` is the value of the record header `name`; it may be a copy made by `PlainHeaders`. Returns
+    /// false if the message has no id, or if `given` shows that the Kafka client has set a different one.
     private func findID(
         inEnvelope bytes: UnsafeRawBufferPointer, header given: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer,
         _ found: (FoundID) -> Void

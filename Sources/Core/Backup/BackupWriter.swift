@@ -112,11 +112,13 @@ package struct BackupWriter {
             return beginTimeline(TimelineID(first), of: manifest.cluster)
         }
         let last = (listing.parts.map(\.name.last) + listing.baseBackups.map(\.name.last)).max() ?? 0
-        // The manifest has all that was committed when this run began. So a later entry comes from another log.
+        // The manifest covers every entry that was committed when this run started. If the timeline has a later entry,
+        // it was written from another log with the same cluster id.
         guard last <= manifest.last.index else {
             return beginTimeline(TimelineID(listing.timeline.rawValue &+ 1), of: manifest.cluster)
         }
-        // A writer comes after all earlier writers and their entries. Otherwise readers would see a fork.
+        // The new writer's index must be above every stored entry and every earlier writer's index. Otherwise
+        // `BackupCatalog` would take the writers for two clones of the cluster.
         let earlier =
             (listing.parts.map(\.name.writer) + listing.baseBackups.map(\.name.writer)).map(\.index).max() ?? 0
         target = (manifest.cluster, listing.timeline, WriterID(index: max(last, earlier) + 1, token: token))
@@ -147,7 +149,9 @@ package struct BackupWriter {
                 if needed.contains($0.entry.index), !$0.isIntact { isIntact = false }
             }
         } catch is ForeignEntryError {
-            // Parts of another log pass their own checksums. Without a base backup, nobody needs any of them.
+            // The timeline mixes parts of two logs, and checksums cannot tell which part is from which. If it has a
+            // base backup, delete only this run's parts and move to the next timeline. Otherwise delete all parts and
+            // start over in this one.
             let isKept = !reader.catalog.baseBackups.isEmpty
             for part in reader.listing.parts.map(\.name) where !isKept || part.writer == target?.writer {
                 try backups.store.delete(reader.name(.part(part)))

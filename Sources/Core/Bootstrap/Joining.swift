@@ -3,12 +3,12 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 
-/// The part of a running node that lets empty nodes in. A node that is formatted to join repeats one request until it
-/// is a voter. For each request, the leader makes the next change: remove the former self, add a learner, promote it.
-/// A standby stops before the last step.
+/// Adds nodes with an empty data directory to a running cluster. Once formatted, the new node repeats the same request
+/// until it is a voter. For each request, the leader makes the next membership change: remove the old member with the
+/// same node id (as after a disk replacement), add the node as a learner, and promote it. A standby is not promoted.
 ///
-/// Request: node id u32, incarnation u64, 1 if the directory has never been a member's (u8), port u16, length of the
-/// host u16, host.
+/// Request: node id u32, incarnation u64 (identifies the data directory), 1 if this directory has never been in the
+/// cluster's configuration (u8), port u16, length of the host u16, host.
 package final class Joining {
     static let protocolID = ProtocolID(rawValue: 3)
     private static let requestInterval = Duration.milliseconds(100)
@@ -17,7 +17,8 @@ package final class Joining {
 
     /// Called on the leader when a change that a node has requested is committed.
     package var onChange: ((MembershipChange) -> Void)?
-    /// Returns the advice for a node that waits because entries may be lost; nil if this node does not.
+    /// Returns advice for the operator if no leader is elected because log entries may be lost (`Raft.possibleLoss`);
+    /// otherwise nil.
     package var lossAdvice: () -> String? = { nil }
     /// Whether this node asks the leader to add it. A directory that an operator has formatted waits for that
     /// operator, who may want a standby.
@@ -64,8 +65,8 @@ package final class Joining {
         return node.clock.now - time < Self.inquiryTimeout
     }
 
-    /// Steps after which an empty node can join, in whole sentences. The empty node repeats them, because it does not
-    /// know the voters. So its log and this node's alarms name the same command.
+    /// Tells the operator, in whole sentences, what to do so that an empty node can join. The text is also sent to the
+    /// empty node, which does not know the voters. So its log and this node's alarms recommend the same command.
     package var advice: String {
         if let leader = node.replica.leaderID {
             return "An empty node joins by itself once it reaches the leader, node \(leader). If it does not, check "

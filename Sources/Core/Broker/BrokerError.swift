@@ -70,8 +70,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case queueFull
     /// A record has the id of a message in another producer's open transaction. The client should try again.
     case originalInTransaction
-    /// The change needs a topic in one shard, and an unreachable shard may have the same name. Only the leader checks
-    /// this, before it proposes. The client may try again.
+    /// The change needs a topic that lives in one shard, and a shard that is unreachable may already have a topic with
+    /// this name. Only the leader checks this, before it proposes. The client may try again.
     case shardUnreachable(Int, topic: ByteString)
     case unknownExchange
     case exchangeInUse

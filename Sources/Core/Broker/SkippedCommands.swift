@@ -1,10 +1,12 @@
 import HoldfastBytes
 
-/// Replays a log without some of its commands, for the first state of a new cluster. No running node uses this type.
+/// Replays the log of an old cluster without some of its commands, to build the initial state of a new cluster. No
+/// running node uses this type.
 ///
-/// Later commands were written for a state that has the skipped ones. So empty batches take the offsets of skipped
-/// records, and a placeholder takes the number of a skipped topic. A later command that would still get another meaning
-/// is a *dependent*. The resulting state is usable only if there is no dependent.
+/// Later commands assume that the skipped ones were applied. So empty batches fill the offsets of skipped records, and
+/// a placeholder topic takes the number of a topic whose creation was skipped. A later command whose meaning would
+/// still change is a *dependent*. For example, if the abort of a transaction is skipped, the producer's next commit
+/// would also commit the aborted records. The resulting state is usable only if there is no dependent.
 package struct SkippedCommands {
     /// Log indexes of the dependents, ascending. Skipping them may reveal more.
     package private(set) var dependents: [UInt64] = []
@@ -29,7 +31,8 @@ package struct SkippedCommands {
     private var unendedTransactions: Set<ByteString> = []
     private var filledPartitions: Set<PartitionKey> = []
     private var unreplacedPartitions: Set<PartitionKey> = []
-    /// Partitions that have refused the records of a dependent. They refuse all later records, for their offsets.
+    /// Partitions that have refused the records of a dependent. They also refuse all later records, whose offsets no
+    /// longer follow the end of the partition.
     private var stalledPartitions: Set<PartitionKey> = []
 
     package init() {}
@@ -39,7 +42,8 @@ package struct SkippedCommands {
     /// Leaves out the command of an entry; `command` is nil if it is unknown. `gaps` are the offsets of its records.
     /// Returns the payload that replaces the entry's; nil for none.
     ///
-    /// This avoids `Broker.apply`, whose defect the empty batches might meet again.
+    /// This does not call `Broker.apply`: if the command is skipped because of a bug there, the empty batches could
+    /// trigger the same bug.
     package mutating func skip(
         _ command: Command?, gaps: [PartitionOffsets], index: UInt64, term: UInt64, timestamp: Int64,
         in broker: inout Broker
@@ -130,8 +134,9 @@ package struct SkippedCommands {
         }
     }
 
-    /// Creates a placeholder for a topic or queue, so that later topics keep their numbers, and its records a place.
-    /// `creates` tells whether the old cluster has created it. Returns the number of the placeholder; nil for none.
+    /// Creates a placeholder for a topic or queue whose creation is skipped. It receives that topic's records, and lets
+    /// later topics keep their numbers. `creates` tells whether the creation succeeded in the old cluster; nil if that
+    /// is unknown. Returns the number of the placeholder; nil for none.
     private mutating func keepNumber(of name: ByteString, if creates: Bool?, _ index: UInt64, _ broker: inout Broker)
         -> UInt32?
     {
@@ -192,7 +197,8 @@ package struct SkippedCommands {
     ) throws -> ApplyResult {
         let command = try Command.decode(payload)
         let number = broker.nextTopicNumber
-        // The outcomes of a creation with which all later topics keep their numbers.
+        // Whether the command may create a topic (true), may create none (false), or both. With any other outcome,
+        // later topics could get different numbers than in the old cluster, so the command is a dependent.
         var allowed = isNumberingUnknown && command.createsInternalQueues ? [false] : [false, true]
         if let name = command.createdName {
             allowed = isNumberingUnknown ? [] : wouldCreate(name, by: command, in: broker).map { [$0] } ?? []

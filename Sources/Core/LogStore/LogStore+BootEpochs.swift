@@ -52,8 +52,8 @@ extension LogStore {
         return state == before ? [] : saveState()
     }
 
-    /// Records that the data is an older copy. `start` is this node's boot epoch as a peer remembers it. `lossCount` is
-    /// the lowest number of losses, this one included.
+    /// Records that the data is an older copy. `start` is this node's boot epoch as a peer remembers it. This counts as
+    /// one more loss, and the saved count is then raised to `lossCount` if it is still lower.
     package func recordOldCopy(start: BootEpochs.Start?, lossCount: UInt64) -> [DiskOperation] {
         state.isKnownCopy = true
         state.recordOldCopy()

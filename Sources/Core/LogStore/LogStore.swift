@@ -66,7 +66,8 @@ package final class LogStore {
     /// Whether the node may have lost entries that it had acknowledged, and has not caught up yet.
     package var isRejoining: Bool { state.lossTerm > 0 }
     package var lossCount: UInt64 { state.lossCount }
-    /// Highest term that a lost entry can have; 0 if none is lost, and `UInt64.max` after a rollback.
+    /// Highest term that a lost entry can have; 0 if none is lost, and `UInt64.max` if the data directory may have been
+    /// restored from an older copy.
     package var lossTerm: UInt64 { state.lossTerm }
     /// Snapshot in use; nil if there is none.
     package var newestSnapshot: SnapshotMetadata? { snapshots.current }

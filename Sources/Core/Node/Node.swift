@@ -60,7 +60,8 @@ package final class Node {
         return work
     }
 
-    /// Remembers the sessions that the peer has now. Later ones belong to a new process, which may be out of reach.
+    /// Marks the current sessions of a stopped peer as dead. Sessions that it opens later belong to a new process,
+    /// which may be running even if this node cannot reach it.
     private func onStopped(_ peer: NodeID) {
         let sessions = replica.broker.sessions
         let clients = sessions.hasAny(on: peer.rawValue) ? sessions.clients : []
@@ -73,7 +74,8 @@ package final class Node {
         return deadSessions[NodeID(node)]?.contains(client) == true
     }
 
-    /// Prepares this node for its end. It no longer campaigns. If it leads, it tries one successor after another.
+    /// Prepares this node for shutdown. It no longer starts elections. If it is the leader, it tries to transfer
+    /// leadership to one successor after another.
     package func beginStop() {
         replica.backupService.retryNow()
         replica.replication.beginStop()

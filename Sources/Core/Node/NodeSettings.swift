@@ -20,7 +20,7 @@ package struct NodeSettings: Sendable {
     package var virtualHosts: Set<ByteString>?
     /// Time for which a consumer may hold a message before the web UI warns of it.
     package var hungConsumerTime = Duration.minutes(2)
-    /// Time within which an entry should be committed beside bulk producers. See `CommitWindow`.
+    /// Target for the commit latency of an entry while bulk producers are writing. See `CommitWindow`.
     package var commitTarget = Duration.milliseconds(5)
     /// Minimum size of the `CommitWindow`. A client with up to a sixteenth of it uncommitted never waits for its turn.
     package var minimumWindowBytes = 256 << 10
@@ -75,7 +75,8 @@ package struct NodeSettings: Sendable {
 
     package init() {}
 
-    /// Shorthand for the properties of `replication`. Key paths are slow, so the path of a message does not use it.
+    /// Shorthand for the properties of `replication`. Key paths are slow, so avoid it in code that runs for each
+    /// message.
     package subscript<Value>(dynamicMember path: WritableKeyPath<ReplicationSettings, Value>) -> Value {
         get { replication[keyPath: path] }
         set { replication[keyPath: path] = newValue }

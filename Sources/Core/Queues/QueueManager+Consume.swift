@@ -19,7 +19,8 @@ extension QueueManager {
                 throw .invalidArgument(.queue(name), .onlyForStreams("x-stream-filter"))
             }
             if options.isExclusive, !queue.marks.contains(.hadExclusiveConsumer) {
-                // The mark must be committed before the client relies on being the only consumer.
+                // Commit this flag before the client relies on being the only consumer. It makes the next leader
+                // withhold the queue's messages until the old sessions have restored their consumers.
                 log.add(.hadExclusiveConsumer, to: queue)
                 return consume(name, with: consumer, options: options, by: client, permit: permit, reply)
             }
@@ -50,8 +51,8 @@ extension QueueManager {
         if queue.settings.isStream { return streams.open(for: consumer, options, of: queue) }
         queue.usage.keptUntil = .zero
         if queue.declaration.isAutoDelete { log.add(.wasConsumed, to: queue) }
-        // Raise the limit now. Otherwise the first delivery would wait for a second commit, and arrive after its
-        // confirm.
+        // Raise `QueueState.deliveredLimit` now. Otherwise the first delivery would wait for a second commit, and
+        // arrive after the publisher's confirm.
         log.raiseDeliveredLimit(of: queue)
         scheduler.markDue(queue)
     }

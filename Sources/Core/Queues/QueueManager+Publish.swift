@@ -226,7 +226,7 @@ extension QueueManager {
         guard case .success(var properties) = Result(catching: { try format.init(progress.message.properties) }) else {
             return
         }
-        // The wait for an earlier transaction ends if no setting asks for that many copies any more.
+        // Earlier transactions need no more copies than the highest `min.insync.replicas` that is still configured.
         let earlier = min(properties.neededCopies, highestMinimumCopies)
         copies = max(copies, context.replica.membership.copiesBeyondMajority(earlier))
         properties.record(unrouted: unrouted, neededCopies: copies)

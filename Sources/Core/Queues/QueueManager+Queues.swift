@@ -104,7 +104,8 @@ extension QueueManager {
 
     private func count(_ queue: LeaderQueue, _ reply: @escaping QueueReply<QueueCounts>) throws(QueueError) {
         queue.usage.lastAt = context.now
-        // Publishers declare their queues, too. They get a count that may be too high, instead of a pause.
+        // After a failover, reply without waiting for the old sessions, because publishers declare queues, too, and
+        // would stall. The count may include messages that those sessions hold unacked.
         if registry.sessions.withholds(queue) { return reply(.success(queue.counts)) }
         try dispatcher.afterServing(queue, failingTo: reply) { reply(.success(queue.counts)) }
     }

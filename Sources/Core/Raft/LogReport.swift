@@ -1,5 +1,6 @@
 /// A node's description of its log. It is sent on each new link before any other message, and again each second. Unlike
-/// other messages, it also passes between generations, and to and from old copies.
+/// other messages, it is also exchanged with nodes of another `Generation`, and with nodes that run from an older copy
+/// of their data (`LogTrust.oldCopy`).
 package struct LogReport: Hashable, Sendable {
     /// Entries that a follower has acknowledged, as its leader remembers them.
     package struct Acknowledged: Hashable, Sendable {
@@ -14,7 +15,8 @@ package struct LogReport: Hashable, Sendable {
     }
 
     package var generation = Generation.first
-    /// Ticks until the operator's decision for `generation` lapses; 0 if it has, or if the sender has restarted since.
+    /// Ticks until the operator's decision to accept a loss, which started `generation`, expires. It is 0 if the
+    /// decision has expired, or if the sender has restarted since.
     package var decisionTicks = 0
     package var term: Term
     package var trust = LogTrust.intact

@@ -6,6 +6,7 @@ package struct LogView: Hashable, Sendable {
     package private(set) var runs: [TermRun]
     /// Last entry that this member has accepted into its log, on disk or not.
     package private(set) var last: LogIndex
+    /// Last entry that was handed to the caller of `Raft` for writing.
     package private(set) var submitted: LogIndex
     /// Last entry that was written to the page cache. It survives a crash of the process, but not of the machine.
     package private(set) var written: LogIndex

@@ -146,8 +146,9 @@ package struct RejoinGoal: Hashable, Sendable {
 package struct HeartbeatReply: Hashable, Sendable {
     package var term: Term
     package var round: UInt64
-    /// Number of changes of the sender's role, term or leader. Heartbeats that have waited in a cut link name an
-    /// earlier number, so they cannot tell the sender that it is in sync. With 0, `isImpaired` has no meaning.
+    /// Number of changes of the sender's role, term or leader. The leader echoes it in `Heartbeat.inSyncAfter`. A
+    /// heartbeat that was delayed by a network partition has an older number, so it cannot wrongly tell the sender that
+    /// it is in sync. With 0, `isImpaired` has no meaning.
     package var roleChanges: UInt64
     /// True if the sender may lack entries that it has acknowledged, or could not lead: it rejoins, has damage, waits
     /// for a snapshot, has a stalled disk, or stops.

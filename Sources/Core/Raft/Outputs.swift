@@ -42,7 +42,7 @@ package enum OldCopyDiscovery: Hashable, Sendable {
     case early
     /// The member has already followed a leader, which it may have helped to elect.
     case late
-    /// The member has known it, and has got further evidence.
+    /// The member knew already, and has received further evidence.
     case again
 }
 

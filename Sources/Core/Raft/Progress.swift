@@ -155,9 +155,9 @@ extension Progress {
 
     package mutating func recordCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
 
-    /// Records that a periodic heartbeat was sent. Unless it passes pending appends, its reply should come after the
-    /// replies to all earlier appends. If the heartbeat's reply comes first, an append was lost, or the follower is
-    /// still writing to its disk.
+    /// Records that a periodic heartbeat was sent. `passesAppends` is true if it overtakes appends that are still
+    /// queued for sending. Otherwise its reply should come after the replies to all earlier appends. If it comes first,
+    /// an append was lost, or the follower is still writing to its disk.
     package mutating func recordHeartbeatSent(passesAppends: Bool) {
         let isWaiting = state == .probe ? isProbeSent : state == .replicate && written < next - 1
         stalledAt = isWaiting && !passesAppends ? written : nil

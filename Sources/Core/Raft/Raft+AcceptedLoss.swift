@@ -1,4 +1,5 @@
-// The wait for nodes that may have lost entries, and the operator's decision to go on without them.
+// After a node has lost entries, an election may have to wait for unreachable nodes that could have the only copy (the
+// *recovery quorum*). An operator can accept the loss instead, which starts a new `Generation` without those nodes.
 
 /// Risk that keeps a majority from electing a leader. See `LostEntries.md`.
 package struct PossibleLoss: Hashable, Sendable {
@@ -139,8 +140,9 @@ extension Raft {
         becomeFollower(term: max(term, next.term), leader: nil)
     }
 
-    /// Adopts the remaining time of the operator's decision from a peer of this generation. A sole voter could have
-    /// gone on alone, and have been rolled back since. So it relies only on a decision in its own process.
+    /// Adopts the remaining time of the operator's decision from a peer of this generation. A possible sole voter does
+    /// not: it may have committed entries alone after the decision, and then been restored from an older copy. So it
+    /// trusts only a decision that was made in its own process.
     mutating func adoptDecision(of report: LogReport) {
         guard !membership.mayHaveSoleVoter, report.decisionTicks > 0 else { return }
         decisionExpiry = max(decisionExpiry, now + min(report.decisionTicks, settings.decisionTicks) - 1)

@@ -5,7 +5,8 @@ package enum CampaignBlocker: Hashable, Sendable {
     case stopping
     /// The log records another data directory for this member's id, so its list of voters may be outdated.
     case replaced
-    /// The member is an old copy, and needs the terms of these nodes. See `LogTrust.oldCopy`.
+    /// The member runs from an older copy of its data, and must learn the current term from these nodes. See
+    /// `LogTrust.oldCopy`.
     case oldCopy(awaiting: [MemberID])
     /// The member has just started, and a voter has neither reported nor turned out to be down.
     case awaitingFirstReports
@@ -35,7 +36,7 @@ package struct NodeConditions: Hashable, Sendable {
     package var hasDiverged = false
     /// True while the output `.oldCopy` may not be on disk yet.
     package var hasUnsavedRollback = false
-    /// Followers whose appends still wait at the caller, so that a heartbeat would pass them.
+    /// Followers whose appends are still queued for sending, so that a heartbeat would overtake them.
     package var backlogged: [MemberID] = []
 
     package init() {}

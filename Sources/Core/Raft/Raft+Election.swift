@@ -2,7 +2,8 @@
 
 extension Raft {
     /// False if the term of the last entry is only guessed after damage, because the log may then be newer than it
-    /// seems. The same holds for any rejoining member, whose marked vote is safe nevertheless.
+    /// seems. A rejoining member may vote anyway: its vote is *marked* as coming from a node that may have lost
+    /// entries, and `VoteTally` then requires further votes.
     private var mayGrantVotes: Bool { !isGuess(log.last) || isRejoining }
 
     private var localPosition: Position {

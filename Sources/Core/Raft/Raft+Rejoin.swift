@@ -6,8 +6,9 @@ extension Membership {
     /// Whether one voter can commit changes of the membership that no other member sees.
     var mayHaveSoleVoter: Bool { voters.count < 2 || isShrinking }
 
-    /// Whether a node with this membership must count as an old copy at its start. A sole voter could lead before it
-    /// meets the peers that would recognise a copy.
+    /// Whether `node` must treat its data as an older copy when it starts. Its log names it as the only voter, but it
+    /// has learners or configured peers. So the cluster may have grown since, and the node could elect itself before a
+    /// peer tells it that its data is outdated.
     package func mayHaveGrown(around node: MemberID, peers: [MemberID]) -> Bool {
         voters == [node] && (!learners.isEmpty || peers.contains { $0 != node })
     }

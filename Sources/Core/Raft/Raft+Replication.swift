@@ -228,11 +228,13 @@ extension Raft {
 
     // MARK: Links
 
-    /// Reports that bytes of an incomplete message have arrived from `peer`. Its heartbeats or replies may wait behind
-    /// them. A follower whose heartbeats are overdue replies unasked, so that its leader keeps its quorum.
+    /// Reports that part of a message has arrived from `peer`. This counts as a sign of life, because on a slow link,
+    /// heartbeats and replies can be queued behind a large message. A follower whose heartbeats are overdue sends a
+    /// heartbeat reply anyway, so that its leader does not step down in `checkQuorum`.
     package mutating func onContact(with peer: MemberID, isRecognized: Bool = true) {
         defer { finishInput() }
-        // A leader counts no reply of a peer that it does not recognize, and so no contact either.
+        // A peer is not recognized if it has another data directory than the log records for its id. A leader ignores
+        // the replies of such a peer, so it ignores this sign of life, too.
         guard trusts(peer), isRecognized || role != .leader else { return }
         if let number = peerIndex(peer) { return markActive(number) }
         guard role == .follower, leader == peer, contact.isRunning else { return }

@@ -1,4 +1,6 @@
-// Reports about logs: they reveal old copies, and committed entries that a leader lacks. See `LostEntries.md`.
+// Nodes send each other a `LogReport`, a summary of their log. Reports reveal committed entries that a leader lacks,
+// and *old copies*: nodes that run from an earlier copy of their data directory, and so have forgotten entries and
+// votes. A new *generation* starts whenever an operator accepts a loss of entries. See `LostEntries.md`.
 
 extension Raft {
     private static let maximumLaterMembers = 16
@@ -48,7 +50,8 @@ extension Raft {
         let received = PeerReports.Received(id: sender, report: report, evidence: evidence, time: now)
         reports.record(received)
         onProbed(sender)
-        // An empty node enters a later generation only beside a leader, whose election may need its answer.
+        // Treat a peer with an empty log as an empty node if it has a new data directory or an earlier generation. It
+        // may be unable to enter this generation until there is a leader, so the election must not depend on that.
         if report.last == .zero, !evidence.isRecognized || report.generation < generation { onEmptyPeer(sender) }
         if ownReport.mayEnterGeneration(of: report, as: id) { enter(report.generation) }
         updateExcludedPeers()
@@ -60,8 +63,8 @@ extension Raft {
         if isFirst { repeatSnapshotOffer(to: sender) }
     }
 
-    /// Reports that `peer` runs with an empty data directory, and so has no later entries. That is no answer for a
-    /// voter, whose former disk may still exist.
+    /// Reports that `peer` runs with an empty data directory. Unless it is a voter, elections stop waiting for it (see
+    /// `recoveryQuorum`). A voter is still waited for, because its former disk may exist and hold committed entries.
     package mutating func onEmptyPeer(_ peer: MemberID) {
         guard membership.contains(peer) || settings.peers.contains(peer) || laterMembers.contains(peer) else { return }
         onProbed(peer)
@@ -115,7 +118,7 @@ extension Raft {
     /// Whether `peer` remembers a start, a loss or an acknowledgement of this member that the local data lacks. A sole
     /// voter also has every committed entry.
     private func provesOldCopy(_ peer: PeerReports.Received) -> Bool {
-        // A node that was left out remembers starts from before the accepted loss.
+        // Ignore a peer of an earlier generation: what it remembers is from before the operator accepted the loss.
         guard peer.report.generation >= generation else { return false }
         if peer.evidence.knowsLaterStart { return true }
         if role == .leader, membership.voters == [id], knowsLaterState(peer) { return true }
@@ -137,8 +140,10 @@ extension Raft {
         becomeFollower(term: term, leader: nil)
     }
 
-    /// Saves the peer's voters, so that this member waits for them after a restart, too. A sole voter stops if it has
-    /// committed other entries. Appends could miss that, because both logs may have used the same term.
+    /// Called on an old copy when `peer` has commits that this log lacks. Saves the peer's voters, so that this member
+    /// waits for them even after a restart. If this member is a sole voter and has committed a different entry at the
+    /// same index, it stops (`.forked`). Raft's usual check of appends could miss that fork, because the two entries
+    /// may have the same term.
     private mutating func onLaterState(_ peer: PeerReports.Received) {
         let all = Array(Set(laterMembers + peer.report.membership.voters).sorted().prefix(Self.maximumLaterMembers))
         if exchange(&laterMembers, with: all) != all { outbox.put(.saveLaterMembers(all)) }
@@ -151,7 +156,8 @@ extension Raft {
     /// Lets an old copy enter the highest term of its recovery quorum. Otherwise it could help a deposed leader to
     /// commit, or a paused candidate could still count a vote that it has forgotten.
     mutating func learnTerm() {
-        // A leader's match index may be the only other evidence of the rollback, and rejoining lowers it.
+        // Wait until the disk records that this is an old copy. Rejoining lowers the leader's match index, which may be
+        // the only other evidence of the rollback.
         guard !conditions.hasUnsavedRollback, case let survey = survey, isComplete(survey) else { return }
         // The cluster may have grown since the copy was made, and new members need some time to connect.
         let knowsNobody = settings.peers.allSatisfy { $0 == id } && reports.received.isEmpty

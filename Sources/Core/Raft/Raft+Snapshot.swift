@@ -90,8 +90,9 @@ extension Raft {
         role == .follower && leader == peer && receiving == nil && max(verified, applyCursors.committed) == log.last
     }
 
-    /// Reports that the state machine was loaded from a peer's snapshot that ends at `position`. This member then helps
-    /// to elect no log that ends earlier: it may delete records that would be live there.
+    /// Reports that the state machine was loaded from a peer's snapshot that ends at `position`. From now on, this
+    /// member does not vote for a candidate whose log ends earlier. It may delete records that the snapshot no longer
+    /// needs, and such a candidate could still need them.
     package mutating func onStateLoaded(at position: Position) {
         lacksState = false
         loadedState = max(loadedState, position)

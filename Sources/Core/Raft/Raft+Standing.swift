@@ -1,14 +1,15 @@
-// The one definition of "answers", and the one of "has caught up". See `Raft.docc/Raft.md`.
+// Defines when a member "answers", "has caught up" and "is in sync", for all callers. See `Raft.docc/Raft.md`.
 
-/// A leader's record of one member's replies. Times are those of `CommitTimes`.
+/// A leader's record of one member's replies. Times are in ticks, as counted by `CommitTimes.now`.
 struct Standing: Hashable, Sendable {
     /// Time of the last sign of life; nil if there was none in this term.
     var heardAt: Int?
     /// The last reply to a heartbeat, and its time.
     var report: HeartbeatReply?
     var reportedAt = 0
-    /// Commit index when the member began to answer; nil after a broken link. The lag alone is not enough: a large
-    /// backlog can be committed in a short time, and a member that has just come must copy it first.
+    /// Index that the member must store before it counts as caught up: the commit index when it started to answer. Nil
+    /// after a broken link. Measuring the lag in time is not enough: if a large backlog was committed a moment ago, a
+    /// member that has just connected lags by only that moment, but still has to copy all of it.
     var goal: LogIndex?
     /// Value of `Raft.isInSync` at the last tick.
     var wasInSync = false

@@ -55,12 +55,13 @@ package struct Raft: ~Copyable, Sendable {
     package private(set) var trust: LogTrust
     package internal(set) var lossCount: UInt64
     package internal(set) var generation: Generation
-    /// Tick at which the operator's decision for `generation` lapses. See `isResuming`.
+    /// Tick at which the operator's decision to accept a loss, which started `generation`, expires. See `isResuming`.
     var decisionExpiry = 0
     /// Connected peers of another generation that cannot enter this one. The caller exchanges only reports with them.
     package internal(set) var excludedPeers: [MemberID] = []
     var reports = PeerReports()
-    /// Voters that peers with newer logs have reported to this old copy, ascending. Empty once it has rejoined.
+    /// If this member runs from an old copy of its data: the voters that peers with newer logs have reported,
+    /// ascending. The copy may not know them yet. Empty once this member has rejoined.
     package internal(set) var laterMembers: [MemberID]
     /// Ticks since the start, and the last tick in which this member had a leader.
     var now = 0

@@ -12,11 +12,12 @@ package struct RaftSettings: Hashable, Sendable {
     package var maximumLagTicks = 500
     /// Nodes that the operator's settings name. They may have become members after a copy of this node's data was made.
     package var peers: [MemberID] = []
-    /// Time after which a `LogReport` no longer counts as an answer. A wait is reported only after this time, too.
+    /// Time after which a peer's last `LogReport` is too old to count. `Raft.possibleLoss` is also reported only after
+    /// this long without a leader.
     package var silenceTicks = 300
     /// Maximum time for which a member waits for the first reports of the other voters, before it votes.
     package var startupTicks = 0
-    /// Time for which an old copy waits for peers if it knows of no other node.
+    /// Time for which a member that runs from an old copy of its data waits for peers, if it knows of no other node.
     package var peerWaitTicks = 0
     /// Decides when followers learn of a commit if there is no append that can carry the commit index.
     package var commitUpdate: CommitUpdate
@@ -26,7 +27,7 @@ package struct RaftSettings: Hashable, Sendable {
     /// Time for which an operator's decision to accept a loss stays valid without an election.
     var decisionTicks: Int { 20 * silenceTicks }
 
-    /// Maximum age of a member's last reply if it answers, and its maximum lag if it has caught up.
+    /// Limit for the age of a member's last reply in `Raft.answers`, and for its lag in `Raft.hasCaughtUp`.
     package var recentTicks: Int { 2 * electionTicks }
 
     package enum CommitUpdate: Hashable, Sendable {

@@ -18,8 +18,8 @@ package protocol StateMachine: AnyObject {
     /// Applies a committed entry. It is called once for each entry, in log order, even if the entry has no command.
     /// An error stops the replica.
     func apply(_ entry: LogEntry) throws(NodeError) -> ApplyEffect
-    /// Term of an applied entry, which the log may have deleted; nil if it is unknown. It keeps a snapshot from
-    /// erasing a peer's conflicting committed entries.
+    /// Term of an applied entry, which the log may have deleted; nil if it is unknown. A peer compares it with its own
+    /// committed entry before it lets a snapshot replace its log, so that conflicting entries are not silently erased.
     func term(at index: UInt64) -> UInt64?
 }
 

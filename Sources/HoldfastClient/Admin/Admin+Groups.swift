@@ -161,7 +161,8 @@ extension Admin {
         }
     }
 
-    /// Offsets of a share group; empty if there is none, also because the cluster or the name does not allow one.
+    /// Offsets of a share group. Empty if there is no such group, if the cluster does not support share groups, or if
+    /// it rejects `name` as invalid for one.
     private func shareOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: SharePartitionOffset] {
         let request = DescribeShareGroupOffsetsRequest.with { $0.groups = [.with { $0.groupId = ByteString(name) }] }
         do {
@@ -210,8 +211,8 @@ extension KafkaClient {
                 ask(nodes.dropFirst())
             }
         }
-        // In Holdfast the controller coordinates all groups. In Kafka the brokers share them, by way of this topic,
-        // and each response names a random broker as the controller.
+        // In Holdfast, the controller coordinates all groups. In Kafka, the coordinators are the leaders of this
+        // topic's partitions, and each response names a random broker as the controller. So ask all of these.
         let topic = MetadataRequest(topics: [.init(name: "__consumer_offsets")], allowAutoTopicCreation: false)
         send(topic, to: .controller, failures: loop.failures) { (response: MetadataResponse) in
             let isHidden = response.topics.first?.errorCode == .topicAuthorizationFailed

@@ -35,7 +35,7 @@ public struct GroupDescription: Equatable, Sendable {
         public let committed: Int64?
         /// End offset of the partition (its high watermark).
         public let end: Int64
-        /// Number of stored records that the group has not finished; nil if `committed` and `end` tell it.
+        /// Number of stored records that the group has not finished; nil if the lag is simply `end` minus `committed`.
         var unsettled: Int64?
 
         /// Consumer lag: `end` minus `committed`, without deleted records. Nil if the group has committed no offset.

@@ -20,26 +20,28 @@ package final class BrokerConnection: StreamHandler {
     var versions: [Int16: ClosedRange<Int16>] = [ApiKey.apiVersions.rawValue: 0...0]
     private var nextCorrelationId: Int32 = 0
     private var pending = Deque<Pending>()
-    /// Requests without a response that are not sent completely.
+    /// Completions of the requests from `sendUnconfirmed` whose bytes the operating system has not taken yet.
     private var unconfirmed: [Completion<Void>] = []
     private var waiters: [Completion<BrokerConnection>] = []
     private var hasSent = false
     private var timer: ClientTimer?
     private var cancelPassword: (() -> Void)?
     let renewal: TokenRenewal
-    /// Requests that wait for the renewal of the token; nil if none is in flight. Kafka allows no other request then.
+    /// Requests that wait while the OAuth token is renewed, because Kafka allows no other request during
+    /// authentication. Nil if no renewal is in flight.
     var afterRenewal: [() -> Void]?
     /// Time since which the oldest request waits for bytes.
     private var waitingSince = Instant.zero
     private var throttledUntil = Instant.zero
     /// Likely reason if the broker closes the connection in the handshake, or at a metadata request.
     var hint = ""
-    /// Metadata from the handshake, while it is fresh. A node without a leader would not answer a second request.
+    /// Metadata response from the handshake. It is kept only while the `whenReady` callbacks run, and serves their
+    /// metadata requests without topics. A node without a leader would not respond to a second request.
     var greeting: MetadataResponse?
     /// Whether the handshake is complete and the connection has not failed.
     package private(set) var isReady = false
     package private(set) var failure: HoldfastError?
-    /// Size of the requests since the operating system last had all bytes.
+    /// Bytes written to the stream since its send buffer was last empty.
     package private(set) var unsentBytes = 0
 
     /// Starts to connect.

@@ -178,7 +178,8 @@ package final class KafkaClient: @unchecked Sendable {
         guard !candidates.isEmpty else {
             return done(.failure(HoldfastError(.invalidArgument, "no bootstrap address was given")))
         }
-        // A fixed step could lead two callers that take turns to the same brokers for ever.
+        // Rotate by a random step. With a step of 1 and two addresses, two callers that retry in turn would each get
+        // the same broker forever.
         let step = rotating || preferred == nil ? Int(engine.network.random() % UInt64(candidates.count)) : 0
         let first = (preferred ?? 0) + step
         preferred = first % candidates.count

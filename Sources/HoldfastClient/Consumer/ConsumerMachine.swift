@@ -2,9 +2,9 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import Synchronization
 
-/// The next thing that a loop must do.
+/// The next thing that the application's `for try await` loop over records must do.
 package enum ConsumerStep: Sendable {
-    /// Go on with the cursor, after adding these batches.
+    /// Add these batches to the loop's `RecordCursor`, and continue reading from it.
     case records([FetchedBatch])
     case assigned([TopicPartition])
     /// The partitions are committed and released when the loop asks again.
@@ -12,7 +12,9 @@ package enum ConsumerStep: Sendable {
     case end
 }
 
-/// Serves one loop: it turns an assignment into claims, and gives the loop their records and changes in order.
+/// State machine behind one consumer. *The loop* is the application's `for try await` loop, which calls `next` for each
+/// step. The machine creates a `PartitionClaim` for each partition to read, and gives the loop the records and the
+/// changes of its assignment in order.
 package final class ConsumerMachine: ClientService, @unchecked Sendable {
     package enum Source: Sendable {
         /// Nil reads all partitions.
@@ -39,7 +41,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
     private(set) var claims: [PartitionClaim] = []
     /// Topics as they were at the start; nil before that.
     private var initial: [String: ClusterMetadata.Topic]?
-    /// Partitions that the loop believes to have, and those of them that were lost.
+    /// `announced` has the partitions that the loop was told are assigned to it. `lost` has those that the group has
+    /// taken away without an orderly release, until the loop is told.
     private var announced: Set<TopicPartition> = [], lost: Set<TopicPartition> = []
     /// Claims whose revocation the loop is handling.
     private var revoked: [PartitionClaim] = []
@@ -114,7 +117,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
         serve()
     }
 
-    /// Fails the loop, unless it can wait for the end of an outage.
+    /// Returns true if the caller should retry after `error`: it is temporary, the loop has no end offset, and this
+    /// member has joined its group before. Otherwise fails the loop, and returns false.
     func survives(_ error: HoldfastError) -> Bool {
         if error.isRetriable, until == .never, member?.hasJoined == true { return true }
         fail(error)
@@ -176,7 +180,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
         announced.subtract(gone)
         if !gone.isEmpty { return .revoked(report(gone, "gives up", member)) }
         if !revoked.isEmpty { release(exchange(&revoked, with: [])) }
-        // A member whose loop is stuck stays outside, so that the others keep its partitions.
+        // A fenced member rejoins only here, when its loop asks for the next step. So a member whose loop is stuck
+        // stays out of the group, and the other members keep its partitions.
         if member.isFenced { member.join() }
         for claim in fetcher.claims where claim.abortedEnd > max(claim.committed, claim.staged) { restart(claim) }
         let added = Set(fetcher.claims.map(\.key)).subtracting(announced)
@@ -195,7 +200,7 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
     @discardableResult
     private func claim(_ key: TopicPartition, _ id: KafkaUUID) -> PartitionClaim {
         let claim = PartitionClaim(key, id)
-        // All records of a partition that is younger than the loop are new to it.
+        // `from` applies only to partitions that existed when the loop started. Later ones are read from the beginning.
         if let known = initial?[key.topic], known.id == id, key.partition < known.partitions.count {
             claim.fallback = from[key.partition]
         }
@@ -222,7 +227,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
 
     func onAssignment(isNewEpoch: Bool) {
         guard let member else { return }
-        // The epoch stays while the coordinator waits for a partition. After that, another member may have it.
+        // The member's epoch does not change while the coordinator waits for it to release a partition. So with a new
+        // epoch, a partition that is no longer assigned may already belong to another member.
         if isNewEpoch {
             let taken = claims.filter { !member.isAssigned($0) }
             lost.formUnion(taken.map(\.key))
@@ -249,7 +255,7 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
         let held = Dictionary(grouping: claims, by: \.key.topic)
         var unknown = member.target
         for name in topics {
-            // The claims of a deleted topic end before those of its successor begin.
+            // If a topic was deleted and created again, keep using the old id until all claims with that id have ended.
             guard let id = held[name]?.first?.topicID ?? engine.metadata.topics[name]?.id else { continue }
             let numbers = unknown.removeValue(forKey: id)?.subtracting(held[name]?.map(\.key.partition) ?? []) ?? []
             for number in numbers.sorted() { claim(TopicPartition(topic: name, partition: number), id) }
@@ -277,7 +283,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
     private func drop(_ dropped: [PartitionClaim], isLost: Bool) {
         fetcher.remove(dropped)
         for claim in dropped where exchange(&claim.isOwned, with: false) {
-            // The next owner waits for a confirmed offset. Any other could arrive after that owner has begun.
+            // The partition's next owner waits for an open transaction only if the coordinator already has its offset.
+            // An offset that is still in flight could arrive after that owner has started, so fail the transaction.
             if let offsets, isLost || claim.unconfirmedOffsets > 0 { claim.transaction?.fail(offsets.loss(of: claim)) }
         }
         claims.removeAll { !$0.isOwned }
@@ -326,7 +333,8 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
                 return
             }
             claim.abortedEnd = max(claim.abortedEnd, batch.nextOffset)
-            // Only the coordinator knows whether the batch must be repeated.
+            // The transaction may have committed after all. Restart from the group's offset, which shows whether it
+            // did.
             if error.mayBeStored { restart(claim) }
             interrupt()
         }
@@ -338,7 +346,7 @@ package final class ConsumerMachine: ClientService, @unchecked Sendable {
         timer = engine.after(commitInterval) { [self] in commitDone(of: claims) { _ in self.scheduleCommit() } }
     }
 
-    /// Commits the done records, if commits are automatic. Only an error that will recur fails the loop.
+    /// Commits the records that the loop has finished, if commits are automatic. Only a permanent error fails the loop.
     private func commitDone(of claims: [PartitionClaim], _ completion: @escaping Completion<Void>) {
         guard let offsets else { return completion(.success(())) }
         offsets.commit(commitInterval == nil ? [] : claims.map { ($0, $0.committable) }) { result in

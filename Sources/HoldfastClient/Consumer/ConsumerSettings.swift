@@ -1,4 +1,4 @@
-/// Place in each partition at which a loop begins.
+/// Position in each partition at which a consumer's `for try await` loop starts to read.
 public struct ReadStart: Hashable, Sendable {
     enum Kind: Hashable {
         /// A timestamp, or a value of `OffsetLookup`.
@@ -49,7 +49,7 @@ public struct CommitMode: Hashable, Sendable {
     /// Time between commits; nil if the application commits.
     let interval: Duration?
 
-    /// Commits the done records every second, before a partition moves, and at the end.
+    /// Commits the processed records every second, before a partition moves to another member, and when the loop ends.
     public static let automatic = every(.seconds(1))
     /// Like `automatic`, with another interval.
     public static func every(_ interval: Duration) -> Self { Self(interval: max(interval, .milliseconds(1))) }
@@ -61,7 +61,8 @@ public struct CommitMode: Hashable, Sendable {
 public struct ConsumerSettings: Sendable {
     /// Whether the loop also gets the records of open and aborted transactions.
     public var readsUncommitted = false
-    /// Number of records after which the loop ends. The last one counts as done, unlike after `break`.
+    /// Number of records after which the loop ends. The last record counts as processed, and so can be committed. If
+    /// you leave the loop with `break` instead, the current record does not count as processed.
     public var maximumRecords = Int.max
     /// Place at which the loop goes on if its next offset does not exist, for example because of retention. The
     /// observer then gets the event `offsetReset`. With nil, the loop throws `offsetOutOfRange`.
@@ -77,7 +78,8 @@ public struct ConsumerSettings: Sendable {
     public var maximumBatchBytes = 64 << 20
     /// A broker answers a fetch when it has `minimumBytes`, or after `maximumWait`.
     public var minimumBytes = 1, maximumWait = Duration.milliseconds(500)
-    /// Time that the loop has to finish its record or batch when a partition must move. Then it loses all partitions.
+    /// Time that the loop has to finish its record or batch when a partition must move to another member. If it takes
+    /// longer, this member loses all its partitions.
     public var rebalanceTimeout = Duration.seconds(300)
     /// Maximum time for the last commit and for leaving the group.
     public var closeTimeout = Duration.seconds(10)

@@ -2,8 +2,9 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import Synchronization
 
-/// One unbroken reading of a partition. A partition that is assigned again, or read again, gets a new claim. So old
-/// records and responses cannot move its offsets. Offsets are -1 while they are unknown.
+/// State of one uninterrupted read of a partition by *the loop*, the application's `for try await` loop. A partition
+/// that is assigned again, or read again, gets a new claim, so that old records and responses cannot move its offsets.
+/// Offsets are -1 while they are unknown.
 package final class PartitionClaim: @unchecked Sendable {
     /// Failed attempts since the last good response.
     struct Failures {
@@ -24,7 +25,7 @@ package final class PartitionClaim: @unchecked Sendable {
     var delivered: Int64 = -1
 
     // The fetcher owns the following variables.
-    /// Place that gives `position`; nil while the group's offset is unknown.
+    /// Where to start reading, which the fetcher resolves to `position`; nil while the group's offset is unknown.
     var start: ReadStart.Kind?
     /// Offset of the next fetch.
     var position: Int64?
@@ -47,7 +48,8 @@ package final class PartitionClaim: @unchecked Sendable {
     var wanted: Int64 = -1
     /// Offset in the open transaction.
     var staged: Int64 = -1
-    /// End of the batches whose transaction has failed. The loop must not pass it before it is committed.
+    /// Offset after the last batch whose transaction has failed. Unless another transaction or commit reaches this
+    /// offset first, the partition is read again from the group's offset before the loop continues.
     var abortedEnd: Int64 = -1
     /// Place at which to begin if the group has no offset.
     var fallback = ReadStart.earliest.kind
@@ -75,7 +77,8 @@ package final class PartitionClaim: @unchecked Sendable {
     func hold(_ offset: Int64) { held.withLock { $0.append(offset) } }
     func finish(_ offset: Int64) { held.withLock { $0.removeAll { $0 == offset } } }
 
-    /// Whether a response means this topic. It has the id or the name, depending on its version.
+    /// Whether a topic in a response is this claim's topic. Responses have the id or the name, depending on the
+    /// version.
     func isOf(_ id: KafkaUUID?, _ name: ByteString) -> Bool {
         name.isEmpty ? id == topicID : name == ByteString(key.topic)
     }

@@ -61,7 +61,8 @@ package final class ClientEngine: @unchecked Sendable {
 
     package var now: Instant { network.now }
 
-    /// Whether a broker may lack what this client has created. Kafka's brokers learn of it after the response.
+    /// Whether this client has created a topic or partitions so recently that a broker may not know them yet. Kafka's
+    /// brokers can learn of them after the response was sent.
     var mayMissPartitions: Bool { lastCreation.map { now < $0 + .seconds(2) } ?? false }
 
     /// Connections for metadata and coordinators. No long request delays these lookups.
@@ -72,7 +73,8 @@ package final class ClientEngine: @unchecked Sendable {
         return client
     }
 
-    /// Timeout for a request's field, in milliseconds. The broker answers before the client gives up.
+    /// Value for the `timeoutMs` field of requests. It is three quarters of `requestTimeout`, so that the broker
+    /// responds before the client gives up.
     package var brokerTimeout: Int32 { Int32(clamping: max((requestTimeout * 3 / 4).wholeMilliseconds, 1)) }
 
     // MARK: Time

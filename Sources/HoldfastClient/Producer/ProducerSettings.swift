@@ -30,12 +30,13 @@ public struct ProducerSettings: Sendable {
     public var maximumInFlight: Int?
     /// Maximum size of all pending records, in bytes. Callers wait in order while the buffer is full.
     public var bufferBytes = 16 << 20
-    /// Time after which a buffered record fails, plus the wait for a request that is in flight then. The wait for
-    /// buffer space has the same limit.
+    /// Time after which a buffered record fails. If its request is in flight at that time, the producer first waits for
+    /// that request to end. The wait for buffer space has the same limit.
     public var deliveryTimeout = Duration.seconds(120)
     /// Whether the brokers may create a missing topic, if their setting `auto-create-topics` is on.
     public var createsTopics = true
-    /// Whether records pass through `ClientSettings.interceptor`. A queue has called it already.
+    /// Whether records pass through `ClientSettings.interceptor`. False for the producers of `Queue.send`, which calls
+    /// the interceptor itself.
     var isIntercepted = true
 
     /// Makes settings with the default limits.

@@ -1,6 +1,10 @@
 import HoldfastBytes
 
-/// Bounds the records of a producer or a transaction, and passes them from the tasks to the client's thread in bulk.
+/// Limits the memory of the pending records of a producer or a transaction, and passes the records in bulk from the
+/// application's tasks to the client's thread.
+///
+/// A failed record counts as *reported* once the application has got the error, from the record's `Receipt` or from a
+/// flush. Until then it is counted in `failures`, and the client's shutdown reports it.
 final class SendBuffer: @unchecked Sendable {
     private struct State {
         /// Accepted records that the client's thread has not taken yet.
@@ -9,7 +13,7 @@ final class SendBuffer: @unchecked Sendable {
         var acceptedCount = 0
         /// Page for the next record.
         var page = OutcomePage()
-        /// Pages that lack outcomes, by their position.
+        /// Pages that still have pending records. The key is the record number divided by `OutcomePage.size`.
         var pages: [Int: OutcomePage] = [:]
         /// Callers that wait for space, in order.
         var waiting = Deque<(record: ProducerRecord, call: Call<Receipt>, since: Instant)>()
@@ -108,8 +112,8 @@ final class SendBuffer: @unchecked Sendable {
         return try result.get()
     }
 
-    /// Returns the outcome, which counts as its report.
-    /// - Parameter isAwaited: whether the caller waits for an outcome that is still missing.
+    /// Returns the record's outcome and marks it as reported; nil while the record is pending.
+    /// - Parameter isAwaited: whether the caller will wait for a pending record, which is then marked already.
     func result(of receipt: Receipt, isAwaited: Bool = false) -> Result<RecordPosition, HoldfastError>? {
         let page = receipt.page
         let bit = UInt64(1) << UInt64(receipt.slot)
@@ -274,7 +278,8 @@ extension ProducerRecord {
 private final class OutcomePage: @unchecked Sendable {
     static let size = 64
 
-    /// Outcome of neighbours in a batch, and the buffer's `reportCount` at that time.
+    /// Outcome of consecutive records of one batch, and the buffer's `reportCount` when the outcome arrived. If that
+    /// count has grown since, a flush has already reported the failure.
     typealias Run = (slots: Range<Int>, outcome: BatchOutcome, reportCount: Int)
 
     var runs: [Run] = []

@@ -27,7 +27,8 @@ package final class TransactionMachine: @unchecked Sendable {
     private var ending: (commits: Bool, completion: Completion<Void>)?
     /// Requests under way, each with a function that fails it.
     private var requests: [(loop: RetryLoop, fail: (HoldfastError) -> Void)] = []
-    /// Receivers of the transaction's outcome: nil if it is committed. `mayBeStored` means that it is unknown.
+    /// Callbacks for the end of the transaction. They get nil if it is committed, and otherwise an error. An error with
+    /// `mayBeStored` means that the outcome is unknown.
     var outcomeObservers: [(HoldfastError?) -> Void] = []
     package private(set) var isOpen = false
 
@@ -229,7 +230,8 @@ package final class TransactionMachine: @unchecked Sendable {
         to target: KafkaClient.Target? = nil, read: @escaping (Response) throws -> Void,
         completion: @escaping Completion<Void>
     ) {
-        // Each client remembers one coordinator, so the producer's client serves the group.
+        // A `KafkaClient` caches only one coordinator. `kafka` has that of the transaction, so requests to the group's
+        // coordinator use `producer.kafka`.
         let client = target == nil ? kafka : producer.kafka
         let loop = client.call(operation, target ?? .transaction(id), request()) { (response: Response, loop) in
             if loop.mayHaveExecuted { self.needsNewEpoch = true }

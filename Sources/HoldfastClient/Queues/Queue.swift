@@ -79,7 +79,8 @@ public struct Queue: Sendable {
 
     /// Like `consume`, but takes a message only when the loop asks for it. The loop ends when no message is ready.
     ///
-    /// If the call returns, all acks are committed. If a failed connection leaves that open, it throws `deliveryLost`.
+    /// If the call returns, all acks are committed. If a connection has failed, so that an ack may be lost, it throws
+    /// `deliveryLost`.
     nonisolated(nonsending) public func take<Value>(
         _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
     ) async throws -> Value {

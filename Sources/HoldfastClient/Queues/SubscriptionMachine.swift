@@ -10,9 +10,10 @@ package final class SubscriptionMachine: @unchecked Sendable {
         var company = Company.uncontrolled
     }
 
-    /// Whether the channel may have other unsettled deliveries beside one.
+    /// Whether a delivery is the only unsettled one on its channel. A message that has failed before can be handled
+    /// alone, so that a crash does not count as a failed delivery of the other prefetched messages.
     enum Company: Sendable {
-        /// The delivery has come under a limit of one.
+        /// The delivery arrived while the channel's prefetch limit was 1.
         case alone
         /// There may be others, and `setLimitedToOne` can change that.
         case shared
@@ -54,7 +55,7 @@ package final class SubscriptionMachine: @unchecked Sendable {
     private var pause: ClientTimer?
     /// Whether a limit for the whole channel allows only one unsettled delivery.
     private var isLimitedToOne: Bool
-    /// Company of the deliveries that arrive now.
+    /// Value of `Tag.company` for the deliveries that arrive now.
     private var company: Company
     private var isSubscribed = false
     private var isPulling = false
@@ -80,7 +81,7 @@ package final class SubscriptionMachine: @unchecked Sendable {
 
     var engine: ClientEngine { client.engine }
 
-    /// Subscribes. A consumer has a deadline only for its first subscription.
+    /// Subscribes. After a lost channel, a subscription with `prefetch` keeps retrying instead of timing out.
     package func start() {
         guard !isStopped else { return }
         loop = RetryLoop(engine, "consuming queue '\(queue)'", port: .amqp, attempt: subscribe) { [self] result in
@@ -207,7 +208,8 @@ package final class SubscriptionMachine: @unchecked Sendable {
         if prefetch != nil { channel?.call(.cancel(consumer: Self.consumer)) { _ in } }
     }
 
-    /// Returns the unsettled deliveries, which counts as their failure. Tells whether all settlements are committed.
+    /// Closes the channel. The queue takes back the unsettled messages, and counts a failed delivery for each.
+    /// `completion` gets whether all settlements are known to be committed.
     package func close(_ completion: @escaping (Bool) -> Void) {
         stop()
         onEvent = nil

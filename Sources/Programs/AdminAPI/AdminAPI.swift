@@ -30,7 +30,7 @@ package final class AdminAPI: AdminHandler {
     private static let applyTimeout = Duration.seconds(1)
     /// Maximum number of requests that wait for a scan or for a search of messages.
     private static let maximumPending = 256
-    /// Steps of a long operation. The audit trail has only its beginning.
+    /// Follow-up requests of a backup or a restore. They are not audited; only the request that starts it is.
     private static let unloggedSteps: Set<ByteString> = [
         "/backup/index", "/backup/state", "/backup/entries", "/backup/end", "/restore/records",
     ]

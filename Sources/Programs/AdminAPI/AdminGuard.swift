@@ -6,8 +6,8 @@ import HoldfastSystemIO
 
 /// Decides who may use the admin port. Every request is checked before routing, so new routes are protected, too.
 package struct AdminGuard {
-    /// Health probe paths. They need no token, because load balancers and container engines often cannot send one.
-    /// Commands read the directory of ports to decide whether the node may get their token.
+    /// Paths that need no token. Load balancers and container engines often cannot send one with a health probe. The
+    /// CLI reads `PortDirectory.path` first, to decide whether it may send its token to this node.
     package static let probes: [ByteString] = ["/health/live", "/health/ready", PortDirectory.path]
 
     /// Keys whose tokens are accepted; nil if the node has no key.

@@ -24,7 +24,7 @@ package protocol ProtocolConfiguration: Sendable {
     static func details(of record: Record, in batch: RecordBatchHeader, topic: ByteString) -> MessageDetails
     /// Keys and ids by which the protocol's clients know a record of `topic`. Runs on a worker thread.
     static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString])
-    /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
+    /// Partition and offset that a message id encodes; nil if it names no offset that a visible topic has had.
     static func place(ofMessageID id: ByteString, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
     /// Whether one of the protocol's own settings requires authentication.
@@ -82,7 +82,7 @@ package struct ListenerConfiguration: Sendable {
     package var optionalTLSFiles: TLSFiles?
     /// Certificate of a named listener with TLS; nil for the other listeners, which use that of the node.
     package var tlsFiles: TLSFiles?
-    /// Word that tells a listener's second port from its first; nil for the first.
+    /// Label of a listener's second port, such as "broker" for RocketMQ; nil for the first port.
     package var role: String?
 }
 

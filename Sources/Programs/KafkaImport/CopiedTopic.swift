@@ -54,7 +54,8 @@ final class CopiedPartition {
     var generation = 0
     /// Next offset to fetch. All earlier records are stored, or on their way to the destination.
     var position: Int64 = 0
-    /// Offset at which the source begins, if it has deleted `position` and the user has accepted that.
+    /// The source's log start offset, if the source has deleted the record at `position` and the user has allowed that
+    /// with `--accept-deletions`. Fetches continue from there.
     var skipsTo: Int64 = 0
     /// Whether the destination has never had records, and none are on their way.
     var isEmpty = true

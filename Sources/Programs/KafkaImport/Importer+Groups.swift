@@ -95,8 +95,8 @@ extension Importer {
         }
     }
 
-    /// Throws if members in the destination have read further than the source's group. They may have moved early, or
-    /// only tried the copy. Only the user knows whether those records are done.
+    /// Throws if the group has read further in the destination than in the source. Its consumers may have migrated
+    /// early, or may only have tested the copy. Only the user knows whether those records need to be read again.
     private func requireNoRewind(
         from current: [TopicPartition: SourceGroup.Offset], to changes: [TopicPartition: SourceGroup.Offset]
     ) throws(HoldfastError) {
@@ -131,7 +131,8 @@ extension Importer {
         return changes
     }
 
-    /// Warns of selected groups that have offsets in the copies, but not in the source. It may have deleted them.
+    /// Warns of selected groups that have an offset in the destination but none in the source, which may have deleted
+    /// the offset after it was copied.
     func warnOfExtraOffsets(beside groups: [SourceGroup]) throws {
         let originals = Dictionary(groups.map { ($0.name, $0.offsets) }) { first, _ in first }
         let names = try destination.groups().filter { $0.protocolType != "share" }.map(\.name).compactMap(sourceName)

@@ -31,7 +31,8 @@ package final class ClientListeners {
     private var hasWarnedOfCertificate = false
     /// Memory for large length-prefixed requests, shared by all ports.
     package let memory: ReceiveMemory
-    /// Memory for the large requests of clients that have not logged in yet. Strangers cannot take it from users.
+    /// Memory for the large requests of clients that have not logged in yet. It is separate from `memory`, so that they
+    /// cannot starve authenticated clients.
     private let loginMemory: ReceiveMemory
     package let http2: HTTP2Connection.Shared
     package let hosts: HostLimit
@@ -182,7 +183,8 @@ package final class ClientListeners {
         return nil
     }
 
-    /// Every connection begins in the gateway's own protocol, so its limits hold for a client that sends nothing.
+    /// Creates the handler of a new connection. It starts in the gateway's own protocol, so that the gateway's limits
+    /// also apply to a client that sends nothing. The first byte may then switch it to TLS or HTTP/2.
     private func serve(
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, subject: ByteString?,
         optionalTLS: TLSListener?

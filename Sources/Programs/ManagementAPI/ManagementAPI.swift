@@ -19,7 +19,7 @@ import HoldfastSystemIO
 package final class ManagementAPI: AdminHandler {
     static let headers = [(name: "Cache-Control", value: "no-store"), ("X-Content-Type-Options", "nosniff")]
     static let leaderTimeout = Duration.seconds(12)
-    /// Time for which the response to an import waits for its end.
+    /// Maximum time to wait for an import of definitions to finish before responding.
     static let importTime = Duration.seconds(120)
     /// Maximum size of a body, in bytes. Only messages and definitions may be larger.
     private static let smallBody = 128 << 10
@@ -106,8 +106,8 @@ package final class ManagementAPI: AdminHandler {
         }
     }
 
-    /// Logs a change. A suppressed line could hide one, so a user who makes very many is slowed down instead. That does
-    /// not apply to administrators.
+    /// Writes a change to the audit log. Suppressing lines could hide a change, so a user who exceeds `changeLimit`
+    /// gets delayed responses instead. Administrators are not delayed.
     private func audit(_ call: ManagementCall) {
         let path = "/api/\(call.segments.map { $0.percentEncoded(keeping: "-._~") }.joined(separator: "/"))"
         let account = call.permissions?.client.user ?? ""

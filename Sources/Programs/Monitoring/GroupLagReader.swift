@@ -146,7 +146,8 @@ package final class GroupLagReader: AdminHandler {
         counts.missed = position.missed
         counts.skipped = position.note?.skipped ?? 0
         counts.unverified = position.note?.unverified ?? 0
-        // This is negative if the position counts the losses of other partitions, too.
+        // This can be negative: a group's first position in a topic also includes the `missed` offsets of the
+        // partitions in which the group has no position.
         counts.done = lag.end - lag.records - position.missed - counts.skipped - counts.unverified
         if let shared = lag.shared {
             counts.backlog = Int64(shared.backlog)

@@ -182,7 +182,8 @@ package final class HoldfastServer {
         }
     }
 
-    /// Another thread would delay the loop just as much, because it would hold the allocator's lock.
+    /// Returns free memory to the system periodically, on the event loop. Trimming on another thread would delay the
+    /// loop just as much, because it holds the allocator's lock.
     private func scheduleTrim() {
         loop.schedule(after: Self.trimInterval) { [unowned self] in
             ProcessMetrics.trimMemory()
@@ -298,8 +299,9 @@ extension HoldfastServer {
         return identity
     }
 
-    /// Refuses a new number for a shard. Running consumers would use the offsets of another shard here, and skip
-    /// messages. The number is in the name of an empty file, which the first start creates.
+    /// Throws if the data directory was used with another shard number. After such a change, running consumers would
+    /// use the offsets of another shard here, and skip messages. The first start records the number in the name of an
+    /// empty file, such as `shard-0`.
     private static func requireSameShard(_ disk: SystemDisk, _ configuration: Configuration) throws(ServerError) {
         let prefix = "shard-"
         let own = configuration.shard

@@ -65,7 +65,8 @@ extension BrokerView {
 
     // MARK: Transactions
 
-    /// One element for each transactional id; nil if the client may not describe it. So a walk can go in steps.
+    /// One element for each transactional id; nil if the client may not describe it. The nils are not filtered out, so
+    /// a caller that scans in steps does a bounded amount of work for each element.
     package var describableTransactions: LazyMapSequence<[Transaction], Transaction?> {
         broker.allTransactions.lazy.map { [permissions] in
             permissions.allow(.describe, .transactionalID, $0.name) ? $0 : nil

@@ -73,7 +73,9 @@ package final class Permissions {
         guard isAllowed, type == .topic, operation == .read || operation == .write, TopicName.isOfGroup(name),
             authorizer.owner(ofTopic: name) != nil
         else { return isAllowed }
-        // Consumers trust the headers that name a copy's source. So only the nodes write copies, after a check.
+        // A group's retry and dead-letter topics hold copies of messages, with headers that name the source topic.
+        // Consumers trust those headers, so no client but an administrator may write here. Any access also needs
+        // permission to read every source topic.
         return (operation == .read || isAdministrator)
             && broker.sources(ofTopic: name).allSatisfy { allow(.read, .topic, $0) }
     }

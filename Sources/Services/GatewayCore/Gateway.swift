@@ -85,7 +85,8 @@ package protocol ClientSession: AnyObject {
     func onDismissed(reason: String)
     /// Called at each tick of an `Outage`. Returns true if the session closes the connection itself, now or later.
     func onOutage(reason: String) -> Bool
-    /// Whether a dismissed session still stores input or follows its output. A stopping node gives it a moment.
+    /// Whether a dismissed session is still storing its client's messages, or waiting for its output to be written. A
+    /// stopping node waits briefly for it.
     var isDraining: Bool { get }
     /// Called for each frame that was read, but that `receive` will not get because the link closes.
     func onDropped(_ frame: ByteSlice)

@@ -37,7 +37,7 @@ package struct ProxySettings: Sendable {
 /// Carries appends, calls and the operations on queues from the sessions of any node to the leader. They outlive a
 /// failover, so a session notices only a pause.
 ///
-/// A request's memory is charged to its client or to `usage`; nil stands for the node itself.
+/// A request's memory is charged to its client, or to the `usage` argument; a nil `usage` means the node itself.
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Pipes {
@@ -247,7 +247,8 @@ package final class LeaderProxy {
 
     func markDue() { hasWork = true }
 
-    /// Called once before the `serveRound` calls of a turn. Any event of the turn may have ended a wait.
+    /// Called once per event loop turn, before `serveRound`. It schedules a round whenever there are pipes, because any
+    /// event of the turn may have unblocked a request.
     package func beginRounds() {
         rounds = 0
         hasWork = isActive || server.hasPipes

@@ -14,8 +14,8 @@ final class ProxyPipe: SessionPipe {
         /// Carries the `QueueSessions`.
         case queues
 
-        /// Number of bytes that one side sends before the other side has consumed them. Small messages wait behind
-        /// these, so only a long round trip widens it: see `RelayStream`.
+        /// Flow control window: the bytes that one side may send before the other side has consumed them. It is small,
+        /// because small messages queue behind these bytes. `RelayStream` widens it on links with a long round trip.
         var window: Int { self == .queues ? 1 << 20 : 256 << 10 }
     }
 
@@ -115,7 +115,8 @@ final class ProxyPipe: SessionPipe {
         write(message)
     }
 
-    /// Like `send`, for a caller in a round of the proxy that goes on to pass the message on. This saves a round.
+    /// Like `send`, but does not schedule another `LeaderProxy.serveRound`. Use it only inside a round that will still
+    /// flush or read the message.
     func write(_ message: ProxyMessage) {
         guard isOpen else { return }
         if let twin { return twin.enqueue(message) }
@@ -205,7 +206,8 @@ final class ProxyPipe: SessionPipe {
     }
 
     private func onStatus(_ status: ProxyStatus, arrival: Instant) {
-        // The fastest status gives the best bound. It loses 1 % of its age, because the clocks may differ in speed.
+        // Transit time makes `offset` too low, so the largest value is the best estimate. The old estimate is lowered
+        // by 1 % of the time since the last status, because the two clocks may run at different speeds.
         let offset = status.time - arrival
         let age = arrival - (peerStatus?.arrival ?? arrival)
         clockOffset = clockOffset.map { max($0 - age / 100, offset) } ?? offset

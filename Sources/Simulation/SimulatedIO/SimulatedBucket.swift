@@ -26,11 +26,11 @@ package final class SimulatedBucket {
         package var outage: ObjectStoreError.Kind?
         /// Whether all requests time out, without an effect.
         package var isSilent = false
-        /// Share of the requests that fail without an effect.
+        /// Number of requests per thousand that fail without an effect.
         package var failedPerMille = 0
-        /// Share of the requests that take effect, but time out.
+        /// Number of requests per thousand that take effect, but time out.
         package var unansweredPerMille = 0
-        /// Share of the requests that time out, and take effect `lateness` after that.
+        /// Number of requests per thousand that time out, and take effect `lateness` after that.
         package var latePerMille = 0
         package var lateness: ClosedRange<UInt64> = 1...5_000
         package var stall: UInt64 = 2_000
@@ -55,7 +55,7 @@ package final class SimulatedBucket {
     package var pageSize = ObjectPage.maximumCount
     /// Time for which lists leave out a new object.
     package var listLag = Duration.zero
-    /// Aims a fault at single requests. Where it returns nil, `faults` decides.
+    /// Chooses the fault for an individual request. If it returns nil, `faults` decides.
     package var aim: ((Request) -> Mishap?)?
     /// Called when a request is sent, with the fault that hits it.
     package var onRequest: ((Request, Mishap?) -> Void)?

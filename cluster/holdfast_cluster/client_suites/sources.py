@@ -34,7 +34,7 @@ class Suite:
     serve_options: tuple = ()
     # Delay of every byte between client and broker, in seconds each way.
     distance: float = 0
-    # Kafka version for which the suite is configured, in general and in the tests against one node.
+    # Kafka version for which the suite is configured. `kafka_version_alone` is for the tests against a single node.
     kafka_version: str = ""
     kafka_version_alone: str = ""
     # Whether the suite shows a client certificate when it connects by TLS.

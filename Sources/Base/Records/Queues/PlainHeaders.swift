@@ -61,7 +61,8 @@ package struct PlainHeaders {
                 visit(name, value)
             }
         } catch {
-            // A spool stores methods in place of properties. The envelope has all their bytes.
+            // A spool may store an AMQP method in place of the properties, which does not decode here. Nothing is lost,
+            // because the header `hf.amqp` has all the bytes.
         }
         return total
     }

@@ -6,8 +6,9 @@ import HoldfastPorts
 
 /// The leader's task that copies the log to the bucket. Its rule: upload, then log it, and only then delete anything.
 ///
-/// The task logs a writer, makes sure that no other cluster uses the timeline, and then runs a `PartUploader`, a
-/// `BaseBackupKeeper` and a `RemoteSegmentWriter`. After a gap and in a new timeline, it replaces them.
+/// The task logs a new `WriterID` for this leader, makes sure that no other cluster uses the timeline, and then runs
+/// three workers: a `PartUploader`, a `BaseBackupKeeper` and a `RemoteSegmentWriter`. It recreates them when a new
+/// timeline starts, and after a *gap*: log entries that were deleted before they were uploaded.
 final class BackupTask: LeaderBackupTask, CommitWaiter {
     private struct Proposal {
         let command: TimelineCommand
@@ -18,7 +19,8 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
     private var remoteSegments: RemoteSegmentWriter?
     /// Commands that the leader has not accepted yet, in order.
     private var unsent: [Proposal] = []
-    /// Callbacks of the commands that are in the log, in order. The first `appliedCount` of them are due.
+    /// Callbacks of the proposed commands, in order. The first `appliedCount` commands have been applied, so the next
+    /// tick runs their callbacks.
     private var sent: [(()) -> Void] = []
     private var appliedCount = 0
 
@@ -157,8 +159,9 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
 
     /// Calls `then` if the bucket has this cluster's newest base backup, and nothing of another cluster.
     ///
-    /// The first check keeps a late clone from writing anything. The second one follows the writer's object: of two
-    /// clones that begin at the same time, at least one then finds the other.
+    /// A *clone* is a cluster started from a copy of this one's disks. A new leader runs this check twice. The first
+    /// run stops it before it writes to a timeline that a clone already uses. The second run follows the upload of its
+    /// `BackupObject.writer`: if two clones start at the same time, at least one sees the other's object.
     private func checkTimeline(then: @escaping () -> Void) {
         let id = timeline.id
         check(id.writersPrefix, after: nil, isWhole: true) { [unowned self] in
@@ -175,7 +178,8 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
         let name = BackupObject.manifest(newest.base).name(in: timeline.id)
         requests.list(name, giveUp: giveUp) { [unowned self] page in
             guard page.objects.isEmpty else { return then() }
-            // The list may lag. It comes first, so that a key that cannot read stops no upload.
+            // A list may omit a new object, so confirm with a get. The list comes first, so that credentials without
+            // read permission do not block uploads.
             requests.get(name, count: 1, giveUp: giveUp) { [unowned self] bytes in
                 guard bytes == nil else { return then() }
                 context.report(.backup(.missing("the object \(name)")))

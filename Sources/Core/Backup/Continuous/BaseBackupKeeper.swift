@@ -5,22 +5,25 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 
-/// Makes base backups, lets them expire, and sweeps the timeline. A sweep waits for a base backup, unless uploads fail:
-/// a full bucket takes them again only after a sweep.
+/// Makes base backups, expires old ones, and *sweeps* the timeline: lists its objects, deletes the garbage, and checks
+/// that nothing is missing. A sweep normally waits until the current base backup is stored. While uploads fail it does
+/// not wait, because the bucket may be full, and only a sweep frees space.
 final class BaseBackupKeeper {
-    /// Interval at which the leader looks for the newest base backup. An emptied bucket must not wait for the next
-    /// sweep.
+    /// Interval at which the leader checks that the bucket still has the newest base backup. If somebody empties the
+    /// bucket, the leader must notice before the next sweep.
     private static let checkInterval = Duration.minutes(1)
 
     /// Whether a base backup is being stored or looked for.
     private var isBusy = false
     private var isSweeping = false
     private var checkTick: Int
-    /// A base backup whose state is stored, and whose manifest waits for the mark.
+    /// A base backup whose state is uploaded. Its manifest follows once `BackupTimeline.mark`, the last entry known to
+    /// be in the bucket, has reached the base backup's last entry.
     private var waiting: (kept: KeptBaseBackup, manifest: BackupManifest)?
     /// The partitions' remote segments at the beginning of the current sweep.
     private var liveSegments: [[RemoteSegment]] = []
-    /// The state of a sweep that has missed an object, and the tick at which it lists again.
+    /// Set if a sweep has found an object missing: the timeline as that sweep saw it, and the tick at which it lists
+    /// the bucket again.
     private var secondList: (state: BackupTimeline, tick: Int)?
     private var isSecondList = false
 
@@ -48,7 +51,8 @@ final class BaseBackupKeeper {
     /// Latest plausible time. With the earliest one, a base backup could expire too early.
     private var nowMs: Int64 { replica.clusterClock.plausibleMilliseconds.upperBound }
 
-    /// Continues a sweep, or begins one although uploads fail. This needs no writer's object in the bucket.
+    /// Runs a sweep's second listing when it is due, and starts a sweep while uploads fail. Unlike `tick`, this also
+    /// runs before the leader has stored its `BackupObject.writer`, which a full bucket may refuse.
     func makeRoom() {
         if secondList?.tick ?? .max <= context.ticks, let state = secondList.take()?.state { list(for: state) }
         if requests.failure != nil, isSweepDue, !task.timeline.baseBackups.isEmpty { expire() }
@@ -126,8 +130,9 @@ final class BaseBackupKeeper {
 
     // MARK: Sweeps
 
-    /// Releases the base backups before the last one that is older than `keepTime`, and then sweeps. The longest time
-    /// of a majority or more counts, so that the settings of one node cannot shorten the backup.
+    /// Expires the base backups before the last one that is older than `keepTime`, and then sweeps. The longest
+    /// `keepTime` among the connected voters counts, so that one misconfigured node cannot shorten the retention.
+    /// Nothing expires unless these voters, including this node, are a majority.
     private func expire() {
         isSweeping = true
         let peers = replica.membership.backupKeepMsOfPeers
@@ -146,7 +151,10 @@ final class BaseBackupKeeper {
         list(for: task.timeline)
     }
 
-    /// Lists again when a lagging list has caught up. A store that lags even more must not cause copy after copy.
+    /// Schedules a second listing, because a store may take `listLag` to list a new object. If the object is still
+    /// missing then, the leader may start a new timeline and upload everything again. If this timeline was itself
+    /// started because of damage, wait 30 times as long, so that a slow store does not cause one full upload after
+    /// another.
     private func listLater(for state: BackupTimeline) {
         isSecondList = true
         secondList = (state, context.tick(in: settings.listLag * (state.lastBreak == .damage ? 30 : 1)))
@@ -154,8 +162,8 @@ final class BaseBackupKeeper {
 
     private func list(for state: BackupTimeline) {
         let earlier = RemoteSegmentSweep.timelines(of: liveSegments).filter { $0 != state.id }
-        // Remote segments are listed before parts. Those in the state must not use up the limit, or no part is ever
-        // swept.
+        // The bucket lists remote segments before parts. Known segments do not count towards `sweepObjects`; otherwise,
+        // with many segments, the listing would stop before it reaches any part.
         let known = liveSegments.reduce(state.retiredSegments.count) { $0 + $1.count }
         list(([state.id] + earlier)[...], state, after: nil, pages: [], count: -known)
     }
@@ -192,7 +200,8 @@ final class BaseBackupKeeper {
         }
     }
 
-    /// Without `isWhole`, the list has the base backups and the oldest parts. That shows garbage, but no damage.
+    /// Plans the sweep and carries it out. `isWhole` is false if the listing stopped at `sweepObjects`. The sweep then
+    /// deletes the garbage that it has seen, but cannot tell whether an object is missing.
     private func plan(_ state: BackupTimeline, _ pages: [BackupListing], claims: [RemoteSegmentID], isWhole: Bool) {
         let first = replica.log.firstIndex
         let partBytes = settings.partBytes
@@ -237,7 +246,8 @@ final class BaseBackupKeeper {
                 return delete(sweep.manifests[...], then: then)
             }
             context.report(.backup(.missing(damage)))
-            // A store that damages all objects gets at most one new copy in each interval.
+            // End the sweep first, which delays the next one by `baseBackupInterval`. A store that corrupts every
+            // object then causes at most one full upload per interval.
             endSweep(nil)
             task.beginTimeline(reason: .damage)
         }

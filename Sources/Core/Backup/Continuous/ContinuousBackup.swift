@@ -5,12 +5,12 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastReplication
 
-/// The continuous backup, as each node with a bucket has it. The node knows how far the backup is behind, and tests its
-/// access while it follows. A leader's `BackupTask` does the uploads.
+/// The part of the continuous backup that runs on every node with a bucket. It tracks how far the backup lags behind
+/// the log. On a follower, it also tests the access to the bucket. The leader's `BackupTask` does the uploads.
 package final class ContinuousBackup {
     /// Error that has ended this leader's last sweep early; nil if the sweep was complete.
     package internal(set) var sweepFailure: ObjectStoreError?
-    /// The first object that this leader's last sweep has missed; nil if it has missed none.
+    /// Describes the first object that this leader's last sweep found missing from the bucket; nil if there was none.
     package internal(set) var missing: String?
     /// Whether this leader has found that the bucket keeps the objects that sweeps delete.
     package private(set) var keepsDeletedObjects = false
@@ -35,7 +35,8 @@ package final class ContinuousBackup {
     private var marker: (timeline: TimelineID?, tick: Int)? = (nil, 0)
     /// Set while this follower's bucket lacks the cluster's timeline.
     private var searchFailure: ObjectStoreError?
-    /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
+    /// Index and timestamp of the oldest entry that is not in the bucket yet, as last read from disk. `age` uses it
+    /// when that entry is no longer cached.
     private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
     private var isReadingTime = false
 
@@ -82,8 +83,8 @@ package final class ContinuousBackup {
         return .milliseconds(max(clock.agreedMilliseconds - max(since, 0), 0))
     }
 
-    /// Whether changes wait for a leader that has uploaded nothing yet. It needs a majority to begin, and can make no
-    /// `FinalUpload` before that.
+    /// Whether some changes are not backed up, and the current leader has not logged an upload yet. A new leader needs
+    /// a majority to log its `WriterID`, and cannot make a `FinalUpload` before that.
     package var awaitsFirstUpload: Bool {
         guard let timeline = machine.broker.backups.timeline else { return false }
         return timeline.mark < timeline.writer.index && timeline.savedThrough < machine.appliedIndex
@@ -99,7 +100,7 @@ package final class ContinuousBackup {
         return counter
     }
 
-    /// Ends all requests of the old role.
+    /// Call this when the node becomes or stops being the leader. Cancels all requests, and resets the checks.
     func setLeading(_ isLeading: Bool) {
         self.isLeading = isLeading
         requests.cancelAll()
@@ -151,8 +152,8 @@ package final class ContinuousBackup {
         }
     }
 
-    /// Reads from the newest base backup, or lists any other. A follower with another bucket than the leader's finds
-    /// none.
+    /// Checks that this follower's bucket has the cluster's timeline: reads one byte of the newest manifest, and if
+    /// that is missing, lists the base backups. Finding none suggests that the leader uses a different bucket.
     private func look(for timeline: TimelineID, newest: BaseBackup) {
         search = nil
         let finish = { [unowned self] (isFound: Bool) in
@@ -171,7 +172,8 @@ package final class ContinuousBackup {
         }
     }
 
-    /// Shows the leaders that this follower has their bucket, if a topic may get remote segments.
+    /// Stores a `BackupObject.marker`, which proves to a leader that this follower uses the same bucket
+    /// (`BucketCheck`). It is only needed if a topic uses tiered storage.
     private func storeMarker(of timeline: TimelineID) {
         let pause = { [unowned self] (time: Duration) in marker = (timeline, context.tick(in: time)) }
         let soon = context.settings.tiering.checkInterval

@@ -20,7 +20,7 @@ package struct BackupCatalog: Sendable {
         package enum Kind: Sendable {
             /// The entries were stored, and a restore needs them. An object is lost.
             case damage
-            /// The cluster has given the entries up, and has continued after them.
+            /// The cluster deleted the entries before it could upload them, and continued the backup after them.
             case gap
             /// A later part has arrived, and this one has not yet.
             case unfinished
@@ -58,7 +58,9 @@ package struct BackupCatalog: Sendable {
         let ends = Self.ends(of: listing)
         branches = ends.indices.filter { $0 + 1 == ends.count || ends[$0].last >= ends[$0 + 1].writer.index }
             .map { ends[$0] }
-        // The objects of a writer that has outlived its successor belong to both clusters only up to the fork.
+        // If a writer has uploaded entries at or beyond the next writer's index, the two belong to different clones.
+        // Unless that writer is the chosen `branch`, use its objects only up to the entry after which the next writer
+        // took over.
         var limits: [WriterID: UInt64] = [:]
         for (end, next) in zip(ends, ends.dropFirst()) where end.writer != branch && end.last >= next.writer.index {
             limits[end.writer] = listing.writers.first { $0.id == next.writer }?.after ?? 0

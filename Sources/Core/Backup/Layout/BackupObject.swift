@@ -9,8 +9,9 @@ package struct PartName: Hashable, Sendable {
     package let last: UInt64
     /// Timestamp of entry `last`, in milliseconds since 1970.
     package let timeMs: Int64
-    /// Entries that were stored before this part was named: from the timeline's `start` through its mark. A reader
-    /// tells a lost object from a gap by it.
+    /// Entries that the bucket already had when this part was created: `BackupTimeline.start` through
+    /// `BackupTimeline.mark`. If this is 100..<500 and no part has entry 300, a reader knows that the entry was
+    /// uploaded, and that its object has gone missing since.
     package let stored: Range<UInt64>
     package let writer: WriterID
     package let counter: UInt64
@@ -45,13 +46,14 @@ package enum BackupObject: Hashable, Sendable {
     case manifest(BaseBackup)
     /// The bytes of a base backup's state from `offset` on.
     case state(BaseBackup, offset: UInt64)
-    /// The timeline needs this remote segment of another timeline, and may need the earlier ones. See
-    /// `RemoteSegmentClaims`.
+    /// Protects a remote segment of another timeline, and that timeline's earlier segments, from deletion. A restored
+    /// cluster, for example, still reads the original's segments. See `RemoteSegmentClaims`.
     case claim(RemoteSegmentID)
     /// A `RemoteSegment`. It is no part of the backup: it has the only copy of its records.
     case remoteSegment(WriterID, counter: UInt64)
     case part(PartName)
-    /// A follower's test of its access. It means nothing.
+    /// A throwaway object. Followers write one to test their access, and a leader to show that the timeline is still in
+    /// use.
     case probe(UInt64)
     /// The `RemovalList` of a part's entries. Most parts have none.
     case removals(PartName)

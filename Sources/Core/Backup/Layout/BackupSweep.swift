@@ -8,7 +8,8 @@ package struct BackupSweep: Sendable {
     package private(set) var garbage: [BackupObject] = []
     /// Describes the first thing that a kept base backup lacks; nil if nothing is missing.
     package private(set) var damage: String?
-    /// Whether the newest base backup cannot be restored through the mark.
+    /// Whether an object is missing that a restore needs to get from the newest base backup to the *mark*: the last
+    /// entry that is known to have been uploaded (`BackupTimeline.mark`).
     package private(set) var isNewestDamaged = false
     /// Whether a lagging list may explain the `damage`; false if parts with a wrong size explain all of it.
     private(set) var mayBeLate = false
@@ -16,7 +17,8 @@ package struct BackupSweep: Sendable {
     private(set) var newest: BackupListing.Base?
     /// The parts that stay and end at the mark or before, ascending.
     private(set) var settled: [BackupListing.Part] = []
-    /// The settled parts that make other parts garbage. They must be read before those are deleted.
+    /// The parts in `settled` that contain all entries of another part, which is therefore garbage. They must be read
+    /// and verified before that garbage is deleted.
     private(set) var covering: Set<PartName> = []
 
     /// Plans the sweep of a cluster's timeline. `state` must be from before the list began.
@@ -39,7 +41,8 @@ package struct BackupSweep: Sendable {
         }
         let names = Set(baseBackups.map(\.base))
         for base in listing.baseBackups where !names.contains(base.name) {
-            // The manifest of an earlier writer's last base backup may still arrive. It must find its state.
+            // A former leader's upload of this manifest may still be in flight. Keep the state, or the manifest would
+            // describe a base backup that cannot be restored.
             if base.manifestSize == nil, base.name.writer < writer, base.name.last > baseBackups.last?.base.last ?? .max
             {
                 continue
@@ -84,8 +87,8 @@ package struct BackupSweep: Sendable {
         Int64(first)..<Int64(max(first, last + 1))
     }
 
-    /// Drops each part whose entries are all in another part of the same or a later writer. The order is total, so two
-    /// sweeps never drop each other's choice.
+    /// Marks a part as garbage if another part of the same or a later writer has all its entries. Ties are always
+    /// broken the same way, so of two equal parts, two sweeps never delete one each.
     private mutating func dropCovered(_ parts: [BackupListing.Part]) {
         let sorted = parts.sorted {
             ($0.name.first, $1.name.last, $1.name.writer, $1.name.counter)

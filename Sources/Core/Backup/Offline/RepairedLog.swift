@@ -80,8 +80,9 @@ struct RepairedLog {
     /// Notes that the damaged entries at the end are those that a follower had not received yet.
     mutating func markIncomplete() { damage.isIncomplete = true }
 
-    /// Finds the records of `state` that are stored before entry `first`. The state knows only a range of entries for
-    /// old records, so the log shows where the remaining ones begin.
+    /// Finds the records that `state` still refers to, but whose entries are before `first` and so were deleted. For
+    /// old records, the state knows only a range of entries, such as 400 to 600. If `first` is 500, the entries from
+    /// 500 on are read to find the first offset that still exists.
     private func deletedRecords(before first: UInt64) throws -> [PartitionOffsets] {
         var spans = Dictionary(grouping: state.records(before: first), by: \.records.key)
         guard let last = spans.values.joined().map(\.entries.upperBound).max() else { return [] }
@@ -339,7 +340,7 @@ struct RepairedLog {
 
     private func applying(to snapshot: Broker) throws -> Replay {
         var replay = Replay(state: snapshot, remoteSegments: remoteSegments)
-        // The last lost entry so far, and the next topic number after it.
+        // The last lost entry so far, and the value of `nextTopicNumber` right after it.
         var loss: (entry: Position, number: UInt32)?
         // False if the order in which the topics were created is uncertain. Topics get sequential ids, so a lost topic
         // can be recreated only if the order is known.

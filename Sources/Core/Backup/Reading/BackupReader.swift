@@ -200,7 +200,8 @@ package final class BackupReader {
         try skip(to: last + 1)
     }
 
-    /// Reads the entries of a piece, as far as they are left. Returns nil if the caller must ask the catalog again.
+    /// Reads the entries of a piece; from a damaged part, those that can be salvaged. Returns nil if the caller must
+    /// ask the catalog again and retry, for example because the part is missing or other parts can replace it.
     private func entries(of piece: BackupCatalog.Piece, before upcoming: ArraySlice<BackupCatalog.Piece>) throws
         -> [SalvagedEntry]?
     {

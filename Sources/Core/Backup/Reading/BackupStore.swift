@@ -26,8 +26,8 @@ package struct BackupStore {
     let store: any BlockingStore
     /// Ascending by id.
     package private(set) var timelines: [BackupListing] = []
-    /// The claims of restores and the remote segments of pruned timelines, ascending by id. They are not among the
-    /// `timelines`.
+    /// Timeline ids without a backup, ascending: they have only the claims that a restore has stored
+    /// (`RemoteSegmentClaims`), or only the remote segments that a prune has left. They are not in `timelines`.
     package private(set) var remnants: [BackupListing] = []
     /// Name of an object that belongs to no timeline.
     private(set) var foreignName: String?
@@ -60,7 +60,8 @@ package struct BackupStore {
         }
     }
 
-    /// A deeper manifest belongs to a backup in today's layout, below a longer prefix.
+    /// Matches "manifest" and "DIRECTORY/manifest". A manifest at a deeper path belongs to a backup in the current
+    /// layout.
     private static func isOldManifest(_ name: String) -> Bool {
         let path = name.split(separator: "/")
         return path.count <= 2 && oldManifests.contains(path.last ?? "")

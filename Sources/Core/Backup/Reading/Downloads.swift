@@ -2,11 +2,13 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Reads objects, and fetches the next ones meanwhile. With a directory for copies, each part is downloaded only
-/// once, also by a command that is run again. Copies end at half of the disk's free space, because the traffic since a
-/// base backup may be many times the disk. A `CopyMeter` may end them earlier.
+/// Downloads objects, and prefetches the next ones. Given a directory, it caches a *copy* of each part there, so that
+/// the part is downloaded only once, even if the command is run again. The copies take at most half of the free disk
+/// space, because the entries since a base backup may be many times larger than the disk. A `CopyMeter` may stop the
+/// caching earlier.
 ///
-/// A copy cannot be stale, because a name never gets other bytes. A crash may tear it: the reader checks it.
+/// A copy cannot be stale, because objects are never overwritten with other bytes. A crash may leave it incomplete, so
+/// `BackupReader` verifies it.
 final class Downloads {
     /// Maximum number of objects that are being fetched, or wait in memory.
     private static let window = 8

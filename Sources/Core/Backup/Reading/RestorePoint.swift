@@ -19,7 +19,8 @@ package final class RestorePoint {
     /// Id of the cluster that has written the timeline.
     package let cluster: ClusterID
     package let last: LogPoint
-    /// Says why the point is earlier than the target and than some known entries; nil if it is not.
+    /// Explains to the operator why the restore stops short of the target although the cluster had later entries; nil
+    /// if it does not.
     package let shortfall: String?
     /// Says how to restore without the damaged entries of `image`.
     package let adviceOnDamage: String
@@ -73,7 +74,8 @@ package final class RestorePoint {
     /// Id for a cluster that is restored here. `inputs` are the other things that must be equal on all its nodes. Nodes
     /// that restore a growing timeline at different entries get different ids, and refuse each other.
     ///
-    /// The first entry counts, too. Two base backups may give different ones, and the new checksum chain begins there.
+    /// The id also depends on `image.first`. Two nodes that restore the same entry from different base backups may
+    /// start their logs at different indexes, and their checksum chains would then differ.
     package func newCluster(inputs: String) -> ClusterID {
         let checksum = CRC32C.checksum(ByteSlice(utf8: "\(image.first) \(last.index) \(inputs)"))
         return ClusterID(high: cluster.high ^ last.chain, low: cluster.low &+ UInt64(checksum) &+ 1)
@@ -187,13 +189,15 @@ extension BackupReader {
         return "To restore everything before the damage, use --until-entry \(last). \(copy)"
     }
 
-    /// The highest mark in the objects of the leaders, if it is after `end`. Only it shows lost newest parts.
+    /// The highest entry that a `BackupObject.writer` names as already uploaded, if it is after `end`. When the newest
+    /// parts are lost, this is the only evidence that they existed. Nil if the timeline has several branches.
     func mark(beyond end: UInt64) -> UInt64? {
         catalog.branches.count <= 1 ? listing.writers.map(\.after).filter { $0 > end }.max() : nil
     }
 
-    /// The last entry of the run that follows `base`. Entries that were stored and are lost do not end the run: a
-    /// restore must name them.
+    /// The last entry that a restore from `base` can reach before entries that were never uploaded. It reaches past
+    /// entries that were uploaded and then lost, so that the restore reports them as damage instead of silently ending
+    /// early.
     func reach(of base: BaseBackup) -> UInt64 {
         let spans = catalog.pieces.map(\.entries) + catalog.holes.filter { $0.kind == .damage }.map(\.entries)
         var end = base.last

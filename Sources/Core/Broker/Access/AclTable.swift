@@ -118,7 +118,7 @@ extension AclTable {
 
     /// True if an allow rule for `subject` can cover a queue or an exchange of the virtual host.
     package func allowsAnything(in virtualHost: ByteString, by subject: AclSubject, at host: ByteString) -> Bool {
-        // A denial of everything leaves nothing of any allow rule.
+        // A rule that denies all operations on all topics overrides every allow rule.
         if Rules(entries: entries(about: .topic, AclResource.any)).denies(.all, by: subject, at: host) {
             return false
         }

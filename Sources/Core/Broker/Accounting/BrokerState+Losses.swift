@@ -88,14 +88,15 @@ extension BrokerState {
         return max(stored - queue.settled.count - queue.transactions.openCount, 0)
     }
 
-    /// Counts the messages of a queue that is about to be deleted, and those that wait for room in it.
+    /// Counts the messages of a queue that is about to be deleted as dropped, including those in its pending list,
+    /// which wait for room in the queue.
     mutating func countDeletion(ofQueue number: UInt32) {
         guard let queue = directory.slot(number).flatMap({ directory.topics[$0].queue }),
             !queue.marks.contains(.isInternal)
         else { return }
         let count = messageCount(ofQueue: number) + (directory.pendingLists.list(of: number).map(messageCount) ?? 0)
         losses.queues.drop(count, .deleted)
-        // The queue takes its counters along, so its recent losses are reported with the deletion.
+        // The queue's own counters are deleted with it, so add its recent drops to the loss reported for the deletion.
         let wasPurged = losses.recent.entries(of: .queue(number)).first { $0.kind == .purged }?.lastAt
         let isRecent =
             max(queue.droppedAt ?? .min, wasPurged ?? .min) > clock &- RecentLosses.lifetime.wholeMilliseconds
@@ -131,8 +132,8 @@ extension BrokerState {
 
     private func logStart(of key: PartitionKey) -> Int64 { partition(key)?.logStartOffset ?? 0 }
 
-    /// Log start of a stream in which groups have offsets; nil for all other topics. The messages of other queues
-    /// leave by their consumers' word, so a group that watches such a queue misses nothing.
+    /// Log start of a stream in which groups have offsets; nil for all other topics. Other queues delete a message when
+    /// it is settled, so a Kafka group that also reads such a queue is not counted as missing it.
     func logStart(ofStreamWithGroups number: UInt32) -> Int64? {
         guard groupsByTopic.groupCount(ofTopic: number) > 0, let slot = directory.slot(number),
             directory.topics[slot].queue?.marks.contains(.isStream) == true
@@ -145,7 +146,8 @@ extension BrokerState {
         guard case let start = logStart(of: key), start > oldStart,
             let markers = partition(key)?.transactions.lastMarkers
         else { return }
-        // Consumers commit the offset after their last record, so a group that has caught up stands before a marker.
+        // Transaction markers do not count. If the last record is at offset 7 and its marker at 8, a group that has
+        // read everything commits 8, and has missed nothing when the marker is deleted.
         func records(from offset: Int64) -> Int64 {
             let unread = min(max(offset, oldStart), start)..<start
             return Int64(unread.count - markers.clamped(to: unread).count)
@@ -154,7 +156,8 @@ extension BrokerState {
         let behind = groupsByTopic.groups(ofTopic: key.topic) { [offsets] in
             offsets[$0]?.offsets.offset(of: key)?.finishedEnd ?? 0 < start
         }
-        // A subscription follows the commits of its group, so it knows best until it ends.
+        // Skip groups that have a subscription in the topic, unless it is ending. A subscription also tracks the
+        // group's commits, and the next loop counts its losses.
         for name in behind where subscriptions.find(group: name, topic: key.topic)?.status ?? .ending == .ending {
             guard let slot = offsets.slot(name) else { continue }
             let offset = offsets[slot].offsets.offset(of: key)?.finishedEnd ?? 0
@@ -168,7 +171,8 @@ extension BrokerState {
             subscriptions.addMissed(count, in: key.partition, of: id)
             onMissed(count, by: name)
         }
-        // A group has no position in its retry topic until a consumer comes. Its first offset keeps the count.
+        // A group has no position in its retry topic until a consumer reads it. Until then, the missed retries are
+        // recorded on the group's first committed offset in any topic.
         guard let owner = group(ofRetryTopic: key.topic), subscriptions.id(group: owner, topic: key.topic) == nil,
             !groupsByTopic.unsortedGroups(ofTopic: key.topic).contains(owner)
         else { return }
@@ -198,7 +202,8 @@ extension BrokerState {
             lost: max(unread, 1), unread > 0 ? .offsetsExpired : .caughtUpAtExpiry, of: .group(group), now: clock)
     }
 
-    /// Call this at the first commit of a group without offsets. If it had some, it may have skipped the records since.
+    /// Call this when a group without offsets commits. If its earlier offsets had expired, its consumer may have
+    /// restarted at the end of the partition and skipped records, so this is noted as a possible loss.
     mutating func countReturn(of group: ByteString) {
         guard losses.recent.remove(.offsetsExpired, .caughtUpAtExpiry, of: .group(group)) else { return }
         losses.recent.add(lost: 1, .returnedAfterExpiry, of: .group(group), now: clock)
@@ -233,8 +238,9 @@ extension BrokerState {
         }
     }
 
-    /// Notes the records that a commit is about to pass. Retries count only as far as they have become dead letters:
-    /// their originals were committed earlier, perhaps before the first loss.
+    /// Counts the records that a commit finishes, against which `RecentLosses` weighs the group's dead letters. Records
+    /// in the group's retry topic are not added, because their originals were committed earlier. Progress there only
+    /// raises the finished count to at least the lost count.
     mutating func countProgress(of group: ByteString, to committed: [CommittedOffset]) {
         if losses.recent.entries(of: .group(group)).isEmpty { return }
         var passed: Int64 = 0

@@ -101,8 +101,8 @@ extension Broker {
         return counts
     }
 
-    /// The transaction that holds back a partition's records from its last stable offset on; nil if there is none, or
-    /// if it has just begun. `now` is in milliseconds since 1970.
+    /// The open transaction that keeps read-committed consumers from reading past the partition's last stable offset;
+    /// nil if there is none, or if it has just started. `now` is in milliseconds since 1970.
     package func blocker(of partition: PartitionState, now: Int64) -> MessageCounts.Blocker? {
         guard let first = partition.transactions.open.first, let transaction = transaction(ofProducer: first.producer),
             transaction.startedAt <= now - Self.usualTransactionTime.wholeMilliseconds

@@ -18,7 +18,8 @@ package struct RecentLosses: Equatable, Sendable {
         case undeliverable
         /// Messages were dropped by a limit or a rejection.
         case dropped
-        /// Messages became dead letters, and not by a limit. A time to live with a dead-letter exchange is a delay.
+        /// Messages became dead letters because they were rejected or could not be delivered. Expiry and length limits
+        /// do not count: applications use a time to live with a dead-letter exchange to delay messages.
         case failed
         /// A group has jumped over records that were still stored.
         case skipped
@@ -37,12 +38,13 @@ package struct RecentLosses: Equatable, Sendable {
         /// A group has committed again after all its offsets had expired. This counts returns, not messages.
         case returnedAfterExpiry
 
-        /// Whether a few such losses are normal, so that only their share of all messages matters.
+        /// Whether a few such losses are normal, so that an alarm needs more than half of the recent messages to be
+        /// lost.
         fileprivate var isOrdinary: Bool { self == .dropped || self == .failed }
     }
 
     package struct Entry: Equatable, Sendable {
-        /// Minimum number of messages from which their share means something.
+        /// Minimum number of lost and of finished messages before the ratio of the two can raise an alarm.
         private static let minimumCount: Int64 = 10
         private static let halfLife = Duration.seconds(30)
 
@@ -65,7 +67,7 @@ package struct RecentLosses: Equatable, Sendable {
         fileprivate mutating func add(lost more: Int64, finished others: Int64, now: Int64) {
             var periods = (now &- halvedAt) / Self.halfLife.wholeMilliseconds
             if periods != 0 { halvedAt = now }
-            // Small numbers stay. Otherwise a slow queue would never reach the minimum.
+            // Small counts are not halved. Otherwise a slow queue would never reach `minimumCount`.
             while kind.isOrdinary, periods > 0, max(lost, finished) >= 4 * Self.minimumCount {
                 lost /= 2
                 finished /= 2

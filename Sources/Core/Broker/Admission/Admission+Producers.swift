@@ -105,11 +105,12 @@ extension Admission {
 }
 
 extension ResourceLimits {
-    /// Error if a producer's owner has no room for a batch that is the producer's first in its partition (`isNew`), or
-    /// that adds the partition to a transaction. The window of uncommitted bytes bounds what is not applied yet.
+    /// Checks the memory limits of the producer's owner for a batch that needs new state: the producer's first batch in
+    /// the partition (`isNew`), or one that adds the partition to a transaction. Only applied state is counted. The
+    /// limit on uncommitted bytes bounds how far batches in flight can overshoot.
     func refusal(of producer: Int64, isNew: Bool, _ broker: Broker) -> BrokerError? {
         let owner = broker.owner(ofProducer: producer) ?? .anonymous
-        // RocketMQ sends of all users need the producers of the nodes.
+        // The nodes' own producers carry the RocketMQ sends of all users, so they are never refused.
         if owner == .cluster { return nil }
         if isNew {
             let states = broker.use(of: .producerStates, by: owner)

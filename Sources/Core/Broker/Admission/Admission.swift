@@ -21,7 +21,8 @@ package struct Admission: Sendable {
     package var storeTimeEpoch: Int32?
     /// Clock for the timestamps of batches, in milliseconds since 1970. It never goes back.
     private(set) var clock: Int64
-    /// Timestamp for the batches of queues. A message's lifetime begins with it, so it is the latest plausible time.
+    /// Timestamp for the batches of queues. A message's time to live counts from it, so it is the upper bound of the
+    /// current time: clock skew must not make a message expire early.
     private(set) var arrivalTime: Int64 = 0
     var pending: [PendingPartition] = []
     private var pendingIndexOfKey: [PartitionKey: Int] = [:]

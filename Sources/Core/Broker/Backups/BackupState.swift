@@ -29,7 +29,8 @@ package struct BackupState: Sendable {
         restoredAt = .max
     }
 
-    /// Moves the time before which data is too old, so that the time until a restore counts for no age.
+    /// Adjusts a retention cutoff, so that data does not age between a backup and its restore. If a backup from Monday
+    /// is restored on Thursday, the cutoff moves three days back. A cutoff after `restoredAt` is unchanged.
     package func cutoffWithoutDowntime(_ cutoff: Int64) -> Int64 {
         cutoff > restoredAt || cutoff <= 0 ? cutoff : max(cutoff - downtime, 0)
     }
@@ -64,10 +65,11 @@ package struct CompletedBackup: Equatable, Sendable {
 
 /// Progress of an unfinished restore of one topic or queue.
 ///
-/// The entry with the progress comes directly before the entry with a chunk. So the topic has had either `before` or
-/// `after` records. Any other number shows that a client has written to it.
+/// A restore writes its records in chunks, and logs its progress directly before each chunk. `before` and `after` are
+/// the topic's record counts without and with that chunk. Any other count shows that a client has written to the topic.
 ///
-/// Clients may write to a queue that the restore `appends` to. The entry with a chunk then raises `after` itself.
+/// With `appends`, the restore adds messages to an existing queue, to which clients may also write. `after` then counts
+/// only the restored messages, and applying a chunk raises it.
 package struct RestoreProgress: Equatable, Sendable {
     package let topic: UInt32
     /// Checksum that identifies the backup and its topic.
@@ -97,8 +99,8 @@ package struct ExpiryHold: Equatable, Sendable {
     package let firstNewTopic: UInt32
     /// Last leader epoch of the backup.
     package let lastEpoch: Int32
-    /// Whether the backup has messages that enter their queues later: delayed ones, half ones, or a pending list.
-    /// Such messages look like new ones when they arrive.
+    /// Whether the backup has messages that enter their queues later: delayed messages, RocketMQ's uncommitted (half)
+    /// messages, or messages that wait for room in a full queue. Such messages look like new ones when they arrive.
     let hasPendingMessages: Bool
 }
 

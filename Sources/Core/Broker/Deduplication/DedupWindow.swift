@@ -21,7 +21,8 @@ package struct DedupSettings: Sendable {
     }
 }
 
-/// The ids of one topic's recent messages. All times but `IDTime`s are by `DedupWindows.clock`.
+/// The ids of one topic's recent messages. Ids are numbered in order of arrival; that number is the id's *serial*. All
+/// times except `IDTime` values are readings of `DedupWindows.clock`.
 package struct DedupWindow: Sendable {
     /// Ids that expire together.
     private struct Period {
@@ -67,7 +68,7 @@ package struct DedupWindow: Sendable {
     package var bytes: Int { count == 0 ? 0 : 512 + Self.bytesPerID * (count + periods.count + openRanges.count) }
     /// Whether the memory limit has removed ids whose time is not over yet.
     package var isShortened: Bool { evictedTime != nil }
-    /// Time from which `expire` changes something; nil if it never does.
+    /// Earliest time at which `expire` has work to do; nil if there is nothing to expire.
     var dueTime: Int64? { (evictedTime ?? periods.first?.lastTime).map { $0 + settings.milliseconds + 1 } }
 
     /// Number of duplicates that have arrived since the window's oldest id, to within the length of a period.

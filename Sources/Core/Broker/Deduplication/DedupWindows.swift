@@ -3,11 +3,11 @@ import HoldfastRecords
 
 /// The windows of all topics with deduplication. `Handbook/Internals/Deduplication.md` explains the design.
 package struct DedupWindows: Sendable {
-    /// Keys in the order of a changing number.
+    /// Keys sorted by a value that can change, such as topics by the size of their windows.
     private struct Ranking<Key: Comparable & Sendable> {
         private(set) var ranks = ChunkedArray<(value: Int64, key: Key)>()
 
-        /// Changes the number of `key`. A key without a number is not listed.
+        /// Changes the value of `key`. Nil means that the key is not in the ranking.
         mutating func move(_ key: Key, from old: Int64?, to new: Int64?) {
             if old == new { return }
             if let old { ranks.remove(at: ranks.lowerBound { $0 < (old, key) }) }
@@ -23,7 +23,7 @@ package struct DedupWindows: Sendable {
 
     /// Maximum number of ids that one command expires.
     private static let maximumExpired = 1 << 18
-    /// Cost of a step of expiry, as a number of ids.
+    /// Fixed cost of each call of `DedupWindow.expire`. It counts towards `maximumExpired` like this many ids.
     private static let stepCost = 128
     /// Maximum memory that one entry frees after the limit was lowered, in bytes.
     private static let maximumFreedBytes = 1 << 20
@@ -47,7 +47,8 @@ package struct DedupWindows: Sendable {
 
     /// Memory of the windows, in bytes. The limit refuses no id: `evict` takes ids from the largest owner instead.
     var usage: Tally<Principal> { ownersBySize.ranks.reduce(into: Tally()) { $0.add(Int($1.value), to: $1.key) } }
-    /// Time for which leaders have run, in milliseconds, as far as the log says. It is no time of day.
+    /// Total time for which the cluster has had a leader, in milliseconds, as of the last `stamp`. It is not wall-clock
+    /// time.
     package var clock: Int64 { stamp?.clock ?? 0 }
     /// Value of `clock` from which `RecordCommand.expireIDs` has work; nil if there are no ids.
     package var dueTime: Int64? { topicsByDueTime.ranks.first?.value }

@@ -1,7 +1,8 @@
-/// Hash table from a digest to its newest serial in an `IDList`. Only its layout may differ between nodes.
+/// Hash table from the digest of a message id to its newest *serial*: its sequence number in an `IDList`. Nodes may lay
+/// out the table differently, but lookups give the same results on all of them.
 ///
-/// The table grows and shrinks by one page at a time (linear hashing; Litwin, 1980). A `Dictionary` would rehash or
-/// copy millions of ids in one turn. The slots of removed ids stay until their page is rebuilt.
+/// The table grows and shrinks by one page at a time (linear hashing; Litwin, 1980). A `Dictionary` would block the
+/// event loop while it rehashes or copies millions of ids. The slots of removed ids stay until their page is rebuilt.
 struct IDIndex: Sendable {
     /// The *tag* of a digest (32 bits), a set bit, and the low 31 bits of the serial; 0 if the slot is free.
     private typealias Slot = UInt64

@@ -248,8 +248,8 @@ package struct BindingIndex: Sendable {
         }
     }
 
-    /// Frees removed bindings until fewer than `limit` bindings are left. Returns false if that many are not removed.
-    /// So the result is the same on all nodes, however far they have swept.
+    /// Frees removed bindings until fewer than `limit` bindings are left. Returns false if at least `limit` bindings
+    /// are live. So the result is the same on all nodes, however far they have swept.
     mutating func makeRoom(limit: Int) -> Bool {
         while count >= limit, needsSweep { sweep(limit: 1) }
         return count < limit

@@ -112,8 +112,8 @@ package struct ConsumerMember: Equatable, Sendable {
         self.previousEpoch = previousEpoch
     }
 
-    /// Approximate size in memory, in bytes. Each partition counts as held already, so that a member's steps towards
-    /// its target need no further room.
+    /// Approximate size in memory, in bytes. The partitions in `target` are charged up front, so that the member needs
+    /// no more memory when a rebalance hands them over.
     var memoryBytes: Int {
         var bytes = 512 + id.count + clientID.count + 32 * max(target.count, held.count + revoking.count)
         bytes += (instance?.count ?? 0) + (rack?.count ?? 0) + (pattern?.count ?? 0)

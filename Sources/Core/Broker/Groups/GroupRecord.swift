@@ -16,7 +16,8 @@ package struct GroupPosition: Equatable, Sendable {
     /// Number of offsets that were deleted before the group had finished them. A group's first position in a topic also
     /// includes that number for the partitions in which the group has no position.
     package private(set) var missed: Int64 = 0
-    /// False if the group has no commit here, and has running Kafka consumers that may have begun at the end.
+    /// False if the position is only a guess: the group has no commit here, and its running Kafka consumers may have
+    /// started at the end of the partition.
     package private(set) var isKnown = true
     /// Offsets that the group has committed past, although the leader saw no fetch of them. Only
     /// `GroupRecord.countedPositions` sets this.
@@ -120,7 +121,7 @@ package struct GroupRecord {
         let stored = broker.group(named: name)
         if stored?.memberCount ?? 0 > 0 { return .consumer }
         if broker.subscriptions.has(group: name) {
-            // Java's POP consumers pull their retries, so the retry topic says nothing about the group.
+            // Ignore the retry topic: Java's POP consumers read it by pulling, so it does not show the group's kind.
             let all = broker.subscriptions.all(ofGroup: name)
             let retries = broker.retryTopic(ofGroup: name)
             let active = all.last { $0.isActive && $0.topic != retries }
@@ -194,8 +195,8 @@ package struct GroupRecord {
         return all.sorted { $0.key < $1.key }
     }
 
-    /// Positions for the group's message counts, sorted by partition. A group that has committed in a topic also gets
-    /// one at the start of each other partition that has had records.
+    /// Positions for the group's message counts, sorted by partition. If the group has committed in only some
+    /// partitions of a topic, each other partition that has had records gets a position at offset 0.
     package var countedPositions: [GroupPosition] {
         let isKnown = broker.group(named: name)?.memberCount ?? 0 == 0
         let own = positions

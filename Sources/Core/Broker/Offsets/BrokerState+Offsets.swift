@@ -27,14 +27,16 @@ extension BrokerState {
         return known.count == committed.count ? [] : committed.map(\.key).filter { !directory.hasPartition($0) }
     }
 
-    /// Limits a commit beyond the partition's end to the records that exist; nil if there is no such partition. Further
-    /// commits beyond the end finish no more records.
+    /// Handles a commit beyond the partition's end; nil if there is no such partition. If a group commits 100 while the
+    /// partition ends at 60, only the records below 60 count as finished (`CommittedOffset.partitionEnd`). That bound
+    /// stays at 60 for as long as the group's commits are beyond the end.
     private func bounded(_ commit: CommittedOffset, of group: ByteString) -> CommittedOffset? {
         guard let end = partition(commit.key)?.endOffset else { return nil }
         if commit.offset <= end { return commit }
         var bounded = commit
         bounded.partitionEnd = min(end, offsets[group]?.offsets.offset(of: commit.key)?.partitionEnd ?? end)
-        // A consumer that went on at the committed offset would skip the records that the topic keeps for it.
+        // With `holdfast.retention.keep.unread`, lower the offset itself. A consumer that resumed at 100 would skip the
+        // records 60 to 99, which the topic keeps for it.
         if keepsUnread(commit.key.topic) { bounded.offset = bounded.partitionEnd }
         return bounded
     }
@@ -56,9 +58,10 @@ extension BrokerState {
         }
     }
 
-    /// A commit settles the messages that it passes, so POP consumers do not get them again. It does not take back the
-    /// subscription's own progress: during a change of kind, both kinds of consumers run. But a commit below an earlier
-    /// one is a wish to read again, and ends the subscription.
+    /// Applies committed offsets to the group's subscriptions. While a group migrates between pull and POP, both kinds
+    /// of consumers run. A commit of offset 50 settles the messages below 50, so POP consumers do not get them again,
+    /// and it does not undo their acknowledgements above 50. But a commit below an earlier commit is a rewind, and ends
+    /// the subscription.
     private mutating func moveSubscriptions(of group: ByteString, to known: [CommittedOffset], by author: Principal) {
         for new in known {
             guard let id = subscriptions.id(group: group, topic: new.key.topic) else { continue }
@@ -131,7 +134,8 @@ extension BrokerState {
         where groups[slot].isUnused(since: time) && offsets.slot(groups[slot].name) == nil { groups.remove(slot) }
     }
 
-    /// Offsets never expire in a topic that keeps unread records, because retention would then pass their group.
+    /// Offsets never expire in a topic that keeps unread records. Without its offset, retention would delete records
+    /// that the group has not read.
     fileprivate func isExpired(_ offset: CommittedOffset, before time: Int64) -> Bool {
         offset.isExpired(before: time) && !keepsUnread(offset.key.topic)
     }

@@ -39,8 +39,9 @@ extension Broker {
             topic(number: number)?.overrides ?? [], defaults: [ConfigEntry(name: "retention.ms", value: "-1")])
     }
 
-    /// Describes the records of a partition that have used up three quarters of `retention.ms` or `retention.bytes`.
-    /// In a topic that keeps unread records, no deletion is near. `time` is in milliseconds since 1970.
+    /// Describes the records of a partition that retention will delete soon: they have used up three quarters of
+    /// `retention.ms` or `retention.bytes`. For a topic that keeps unread records, only `dueEnd` is set. `time` is in
+    /// milliseconds since 1970.
     package func retentionOutlook(of key: PartitionKey, at time: Int64) -> RetentionOutlook {
         let isOfRetries = firstPendingRetry(in: key) != nil
         let settings = isOfRetries ? ownRetention(ofTopic: key.topic) : settings(ofTopic: key.topic)
@@ -67,8 +68,9 @@ extension Broker {
         return outlook
     }
 
-    /// First offset that a stream keeps, by the rules of a topic. Its timestamps are the times of storing. Its
-    /// byte limit counts only committed messages, and its age limit no time before a restore.
+    /// First offset that a stream keeps. The rules are those of `retention`, with three differences: a message's
+    /// timestamp is the time when it was stored, the byte limit counts only committed messages, and after a restore,
+    /// ages count from the restore.
     package func retentionStart(ofStream key: PartitionKey, _ settings: QueueSettings, at time: Int64?) -> Int64 {
         var limit = RetentionLimit(bytes: settings.retentionBytes ?? .max)
         limit.transactions = queue(ofTopic: key.topic)?.transactions

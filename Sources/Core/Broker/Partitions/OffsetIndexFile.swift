@@ -24,7 +24,7 @@ package enum OffsetIndexFile {
     package static let headerSize = 40
     static let slotSize = 32
     static let rowSize = 36
-    /// Bit in the length of a row which marks a shared batch.
+    /// Bit in a row's length field that marks a batch which is shared between queues (`ProduceItem.shareCount`).
     private static let sharedBit: UInt32 = 1 << 31
 
     package static func encode(_ segment: SegmentOffsetIndex) -> [ByteSlice] {

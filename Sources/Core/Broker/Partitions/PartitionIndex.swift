@@ -18,8 +18,9 @@ package struct PartitionIndex: Sendable {
 
         var isShared: Bool { shareCount > 0 }
 
-        /// Part of `length` that counts for the other queues of a shared batch; at least 1 if there are any. The
-        /// queue's own share includes its table row: the rows of a small batch may be most of the entry.
+        /// Bytes of `length` that are not charged to this queue, because other queues share the batch; at least 1 if
+        /// there are any. Each of 4 queues is charged a quarter of the batch, plus its own `ProduceItem`: for a small
+        /// batch, these items may be most of the log entry.
         var savedBytes: Int64 {
             guard shareCount > 1 else { return 0 }
             return max(Int64(length) - Int64(length) / Int64(shareCount) - Int64(ProduceItem.encodedSize), 1)

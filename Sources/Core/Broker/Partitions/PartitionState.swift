@@ -20,7 +20,8 @@ package struct PartitionState: Sendable {
     /// entry, not from the move.
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
-    /// Whether deduplication or an import may have left empty batches in a row.
+    /// Whether deduplication or an import may have left consecutive batches without records. Fetches then need an
+    /// `EmptyBatchFilter`.
     package internal(set) var hasEmptyBatches = false
     /// The remote segments with the offsets from the log start to the local start, ascending and without gaps. The
     /// first one may also have deleted records.
@@ -126,7 +127,7 @@ package struct PartitionState: Sendable {
         return logStartOffset
     }
 
-    /// Forgets where the log has the records before `offset`.
+    /// Removes the records before `offset` from the offset indexes.
     mutating func trimIndexes(before offset: Int64) {
         moved.removeFirst(run(holding: offset))
         if !moved.isEmpty { moved[0].index.trim(before: offset, end: moved[0].endOffset) }

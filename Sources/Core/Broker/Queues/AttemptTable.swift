@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Earlier attempts to finish a range of unsettled messages: deliveries, or checks of half messages.
 package struct Attempt: Equatable, Sendable {
-    /// The consumer's last word on the messages of a subscription.
+    /// What a subscription's consumer has last requested for the messages.
     package enum Mark: UInt8, Sendable, BinaryCodable {
         case none
         /// The consumer has set `due` itself.
@@ -132,7 +132,7 @@ extension AttemptTable: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { encode(into: &writer, hasTokens: false) }
     package init(from reader: inout ByteReader) throws(DecodeError) { try self.init(from: &reader, hasTokens: false) }
 
-    /// Encodes the table. Only the tables of subscriptions have tokens, marks and waits.
+    /// Encodes the table. `hasTokens` adds `token`, `mark` and `waitSeconds`, which only subscriptions use.
     func encode(into writer: inout ByteWriter, hasTokens: Bool) {
         writer.uint32(UInt32(ranges.count))
         for range in ranges {

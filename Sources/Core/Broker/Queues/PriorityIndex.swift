@@ -120,7 +120,7 @@ package struct PriorityIndex: Equatable, Sendable {
     /// The priority that `candidate` has looked for; 0 if it has found nothing.
     var highest: UInt8 { levels.last?.priority ?? 0 }
 
-    /// Lets `candidate` continue at `offset`. No message between its last result and there may have that priority.
+    /// Lets `candidate` continue at `offset`. The caller guarantees that no skipped message has the priority `highest`.
     mutating func skip(to offset: Int64) { levels[levels.count - 1].cover.remove(below: offset) }
 
     /// Checks that the message found by `candidate` has the highest priority. If not, `candidate` skips it from now on.

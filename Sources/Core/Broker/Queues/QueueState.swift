@@ -62,8 +62,9 @@ package struct QueueState: Equatable, Sendable {
         static let isStream = Marks(rawValue: 16)
         /// A Kafka transaction has ended in the queue.
         package static let hadTransaction = Marks(rawValue: 32)
-        /// The auto-delete queue was declared again, and no consumer has shown a sign of life since. So the end of
-        /// an absent consumer does not delete it.
+        /// The auto-delete queue was declared again, and no consumer has proved to be alive since. While this is set,
+        /// the queue is not auto-deleted. For example, a consumer's node dies, and the client reconnects, declares the
+        /// queue and publishes. The queue must survive when the leader later ends the old consumer's session.
         package static let isRedeclared = Marks(rawValue: 64)
         /// Flag of a `QueueUpdate` that clears `isRedeclared`. No queue has it.
         package static let endsRedeclaration = Marks(rawValue: 128)
@@ -88,8 +89,9 @@ package struct QueueState: Equatable, Sendable {
     package internal(set) var attempts = AttemptTable()
     package internal(set) var restored = RestoredMessages()
     package internal(set) var transactions = QueueTransactions()
-    /// Offset after the last message that may be a part of an AMQP transaction, or the copy of a part of any
-    /// transaction. No marker shows these, and a recovery from damage must know them.
+    /// Offset after the last message that may have been published in an AMQP transaction, or copied from a message of
+    /// any transaction (as a dead letter, for example). Such messages have no transaction markers, so the repair of a
+    /// damaged log uses this offset to tell whether a lost message may have belonged to a transaction.
     package internal(set) var transactionPartsEnd: Int64 = 0
     package internal(set) var losses = QueueLosses()
     /// Time of the last drop that was neither a purge nor intended, in milliseconds since 1970; nil if there was none.

@@ -57,7 +57,7 @@ package struct ReadyMessages: Sendable {
     private var raisedAt = Instant.zero
     /// Minimum distance between the next message and a new `deliveredLimit`, in messages.
     private var minimumLead = Self.minimumRaise
-    /// Number of first deliveries since `minimumLead` has last grown.
+    /// Number of first deliveries since the next message last had to wait for a higher `deliveredLimit`.
     private var deliveredSinceWait: Int64 = 0
 
     /// Offset below which the sizes of ready messages are counted in `measured`. Used only with a byte limit.
@@ -72,7 +72,8 @@ package struct ReadyMessages: Sendable {
     /// Maximum `ready.spanCount` up to which priorities apply. Above it, the oldest message goes first. Delivery by
     /// priority leaves gaps in `ready` and in `QueueState.settled`, and this limit bounds their memory.
     var maximumSpans = 1 << 18
-    /// Whether the queue's gaps have no room in `Resource.queueGaps`. The oldest message then goes first, too.
+    /// Whether the memory limit `Resource.queueGaps` allows this queue no more gaps. The oldest message then goes
+    /// first, too.
     package var mustCloseGaps = false
 
     private var obeysPriorities: Bool { !mustCloseGaps && ready.spanCount <= maximumSpans }
@@ -260,7 +261,8 @@ package struct ReadyMessages: Sendable {
         let front = max(deliveredBelow, next ?? end)
         let isRecent = now - raisedAt < Self.paceWindow
         if let next, !mayDeliver(next) {
-            // Messages that wait show the pace, too. Without deliveries, as in a failover, the distance stays.
+            // Delivery is blocked by the limit, so increase the lead, and more so with a backlog. The increase is at
+            // most four times the deliveries since the last block, so it is 0 if there were none, as in a failover.
             if isRecent { minimumLead += min(minimumLead + min(ready.count, minimumLead), 4 * deliveredSinceWait) }
             deliveredSinceWait = 0
         }

@@ -66,8 +66,9 @@ extension Broker {
         var limits = limits
         if scope != .regular {
             limits.activeBytes = .max
-            // Like a move while space is short, an early compaction may write nine bytes to free one. A few tombstones
-            // can free far more, so the last resort has no minimum.
+            // Compact early if more than 10% is dirty: like a relocation when disk space is short, this may write nine
+            // bytes to free one. The last resort, `.all`, has no minimum, because a few tombstones can free far more
+            // than their own size.
             limits.dirtyMillionths = min(limits.dirtyMillionths, scope == .all ? 0 : 100_000)
         }
         guard let whole = partition.cleaning(key, limits, scope) else { return nil }
@@ -75,7 +76,8 @@ extension Broker {
         limits.activeBytes = (whole.activeBytes + 1) / 2
         limits.dirtyMillionths = 0
         if scope == .read { limits.activeEnd = state.readEnd(of: key) }
-        // Each compaction writes the clean part again, which a few records do not justify.
+        // Each compaction rewrites the already compacted records, so skip one that would cover less than a quarter of
+        // the dirty bytes.
         return partition.cleaning(key, limits, scope).flatMap { $0.dirtyBytes >= whole.dirtyBytes / 4 ? $0 : nil }
     }
 

@@ -55,8 +55,9 @@ extension Broker {
         }
     }
 
-    /// Last log entry whose batches must move before the partition needs no entry up to `index`. It may be a later one,
-    /// because an `IndexCheckpoint` keeps its first entry until all its batches have moved.
+    /// Last log entry whose batches must be moved before the partition stops needing the entries up to `index`. The
+    /// result may be above `index`: an `IndexCheckpoint` for entries 100 to 200 keeps entry 100 live until all its
+    /// batches have moved, so an `index` of 150 gives 200.
     package func lastIndexToMove(_ key: PartitionKey, within index: UInt64) -> UInt64 {
         guard let state = partition(key) else { return index }
         return (0..<state.runCount).reduce(index) { last, number in
@@ -101,8 +102,9 @@ extension PartitionState.BatchGroup {
 }
 
 extension PartitionState {
-    /// Offset at which a part that moves batches from `start` on must end: the beginning of the next open transaction.
-    /// That may become the last stable offset, and the batches of one index row are always read together.
+    /// Offset at which a copy of the batches from `start` on must stop: the first offset of the next open transaction.
+    /// That offset may become the last stable offset, where read-committed fetches end. It must not fall inside an
+    /// index row, because the batches of one row are always read together.
     func moveLimit(from start: Int64) -> Int64 {
         transactions.open.first { $0.firstOffset > start }?.firstOffset ?? endOffset
     }

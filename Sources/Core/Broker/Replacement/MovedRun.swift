@@ -4,8 +4,8 @@ import HoldfastBytes
 /// to the last run, `PartitionState.index`. Moved runs have the lower offsets. A `Replacement` has stored their batches
 /// again, so in the log they come after batches with higher offsets.
 struct MovedRun: Sendable {
-    /// Maximum number of moved runs in a partition. An abandoned compaction adds one. So does each pass of moves over
-    /// a partition that grows.
+    /// Maximum number of moved runs in a partition. A run is added when a compaction is abandoned halfway, and each
+    /// time that the old batches of a growing partition are moved.
     static let maximum = 32
     /// Number of moved runs above which small ones are merged.
     static let usualCount = 4
@@ -31,8 +31,8 @@ struct StorageMarks: Equatable, Sendable {
         if let last = marks.last, offset <= last.endOffset { return }
         marks.append(Mark(endOffset: offset, index: max(index, marks.last?.index ?? 0)))
         guard marks.count > Self.maximum else { return }
-        // The following mark is still a valid upper bound for the records of a removed one. Closing the smallest gap
-        // keeps the marks evenly spread, so old records do not become younger with each move.
+        // Remove one mark. The next mark is still a valid upper bound for its records, but makes them look newer.
+        // Choosing the mark whose neighbours are closest keeps this error small, even after many moves.
         let gaps = zip(marks, marks.dropFirst(2)).map { $1.index - $0.index }
         if let smallest = gaps.indices.min(by: { gaps[$0] < gaps[$1] }) { marks.remove(at: smallest + 1) }
     }

@@ -19,7 +19,8 @@ package struct Replacement: Equatable, Sendable {
         /// Log index of the last entry with batches that are replaced.
         package let storedIndex: UInt64
         package let purpose: Purpose
-        /// Highest offset of a record that the part removes, if its compaction includes active records; otherwise -1.
+        /// Highest offset of a record that this part removes in an early compaction; otherwise -1. A compaction is
+        /// early if it includes the newest records, which Kafka would not compact yet (see `CleaningScope`).
         package let lastRemovedEarly: Int64
 
         package init(

@@ -54,8 +54,8 @@ package struct OperationOutcome: Equatable, Sendable {
         case removed(QueueRemoval)
         /// The message is stored, but may be confirmed only when this many nodes have it.
         case needsCopies(UInt8)
-        /// Like `committed`, but the client may learn that only when this many nodes have the transaction. `progress`
-        /// is the position of a forwarder's progress message; nil for other clients.
+        /// Like `committed`, but the commit is confirmed to the client only when this many nodes have the transaction.
+        /// `progress` is the position of a forwarder's progress message in the transaction; nil for other clients.
         case commitNeedsCopies(UInt8, unrouted: [UInt32], progress: UInt32?)
     }
 
@@ -79,8 +79,9 @@ extension [OperationOutcome] {
         }
     }
 
-    /// Returns the outcomes for the client, now that the operations have `copies` copies. A publish that needs more is
-    /// refused, and a transaction fails with `refusal`. Both stay stored. A forwarder gets its progress message back.
+    /// Returns the outcomes for the client, now that `copies` nodes have the operations. A publish that needs more
+    /// nodes is reported as refused, and a transaction as failed with `refusal`, although both stay stored. A
+    /// forwarder's transaction is reported as committed instead, with its progress message listed as unrouted.
     package func resolved(copies: Int, refusal: @autoclosure () -> QueueRefusal) -> Self {
         map { outcome in
             var result = outcome

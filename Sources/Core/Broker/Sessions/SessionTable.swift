@@ -50,7 +50,7 @@ package struct SessionChange: Equatable, Sendable {
 
 /// Sessions of all nodes.
 package struct SessionTable: Sendable {
-    /// Number of final states at which all are dropped. Only those of nodes that never return pile up.
+    /// When `expired` reaches this size, it is emptied. It keeps growing only because of nodes that never return.
     private static var maximumExpired: Int { 50_000 }
 
     private var states: [QueueClient: SessionState] = [:]
@@ -98,7 +98,7 @@ package struct SessionTable: Sendable {
         case .open(let node): insert(SessionState(node: node), for: client)
         case .claim: states[client]?.hasClaims = true
         case .progress(let number, let outcomes):
-            // An index changes the state in its place. An optional chain would move it out and back.
+            // Mutating through an index works in place. `states[client]?` would move the value out and back.
             if let index = states.index(forKey: client) { states.values[index].advance(to: number, outcomes) }
         case .forget(let number): states[client]?.outcomes.removeAll { $0.numbers.upperBound <= number }
         case .end: remove(client)

@@ -1,7 +1,10 @@
 import HoldfastBytes
 
-/// Progress of one group in one topic, if all members read the same partitions and acknowledge each message by itself.
+/// Progress of one group in one topic, if all members read the same partitions and acknowledge messages individually.
 /// Kafka calls this a share group (KIP-932), and RocketMQ calls it pop.
+///
+/// A *redrive* returns dead letters to the group: their original offsets become unsettled again, and the dead letters
+/// are deleted. A *commit* is an ordinary offset commit by the same group.
 package struct Subscription: Equatable, Sendable {
     /// Protocol of the latest consumers. It decides the defaults of the group's settings.
     package enum Kind: UInt8, Sendable, BinaryCodable {
@@ -11,7 +14,7 @@ package struct Subscription: Equatable, Sendable {
         package var settingPrefix: ByteString { self == .kafka ? "share." : "holdfast." }
     }
 
-    /// Use that the group makes of the subscription.
+    /// Whether the group consumes through the subscription or through committed offsets.
     enum Status: UInt8, Sendable, BinaryCodable {
         /// A commit has moved a position, and no consumer of the subscription has come since.
         case inactive
@@ -26,11 +29,12 @@ package struct Subscription: Equatable, Sendable {
         /// First offset that was never delivered.
         package internal(set) var next: Int64 = 0
         package internal(set) var attempts = AttemptTable()
-        /// Offset after the last message that has had an attempt with the count 0, as a redrive logs it.
+        /// Offset after the last redriven message. A redrive is logged as an attempt whose count is 0.
         package internal(set) var redrivenEnd: Int64 = 0
         /// Offset at which the subscription has begun, or up to which a commit has settled the messages since.
         package internal(set) var committed: Int64 = 0
-        /// Whether the group has committed an offset after the last step. That offset is then the group's position.
+        /// Whether the group has committed an offset since the last `SubscriptionStep`. That offset is then the group's
+        /// position.
         package internal(set) var isCommitNewer = false
         /// Number of offsets that were deleted before they were settled.
         package internal(set) var missed: Int64 = 0
@@ -40,8 +44,8 @@ package struct Subscription: Equatable, Sendable {
         /// Whether an unsettled message may come from a redrive, which has deleted its dead letter.
         var hasRedriven: Bool { attempts.ranges.first?.offsets.lowerBound ?? .max < redrivenEnd }
 
-        /// Keeps the redriven messages that a reset passes, so that the leader makes them dead letters again. The
-        /// commit of a consumer that is no member counts as a reset, too.
+        /// Keeps the unsettled redriven messages of `old` that a reset skips, so that the leader can dead-letter them
+        /// again. An offset commit by a consumer that is not a member of the group also counts as a reset.
         mutating func keepRedriven(of old: Position) {
             for attempt in old.attempts.parts(in: 0..<min(old.redrivenEnd, next)) { attempts.set(attempt) }
             if attempts.isEmpty { return }

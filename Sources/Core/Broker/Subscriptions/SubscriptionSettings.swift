@@ -20,7 +20,8 @@ package enum SubscriptionStart: Equatable, Sendable {
         self = kind == .kafka ? .latest : .earliestIfYoung(bytes: Self.youngPartitionBytes)
     }
 
-    /// The place in one partition. `now` is in milliseconds since 1970. `offsets` stands for the log start here.
+    /// Start position in one partition. `now` is in milliseconds since 1970. For `offsets`, returns the log start
+    /// offset.
     package func place(in partition: PartitionState?, now: Int64) -> PartitionStart {
         guard let partition else { return .end }
         return switch self {
@@ -76,7 +77,7 @@ package struct SubscriptionSettings: Equatable, Sendable {
     package let isReadCommitted: Bool
     /// Time for which a Kafka consumer holds a record, in milliseconds.
     package let lockMilliseconds: Int64
-    /// Maximum number of unsettled records of a partition, from which Kafka consumers get no new ones.
+    /// Once a partition has this many unsettled records, Kafka consumers get no new ones from it.
     package let maximumLocks: Int
     private let delayText: ByteString?
 

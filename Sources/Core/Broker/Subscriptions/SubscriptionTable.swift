@@ -15,7 +15,8 @@ package struct SubscriptionTable: Sendable {
     private var idsOfTopic: [UInt32: Set<UInt64>] = [:]
     /// Ids of the subscriptions that have had a redrive, by topic.
     private var redrivenIDs: [UInt32: Set<UInt64>] = [:]
-    /// First users who have subscribed to an ordinary topic, for each group that has a subscription.
+    /// For each group with a subscription, the users who have subscribed it to a topic other than a retry or
+    /// dead-letter topic. Only the first `GroupUser.maximumCount` are kept, oldest first.
     private var usersOfGroup: [ByteString: [GroupUser]] = [:]
 
     init() {}
@@ -202,7 +203,8 @@ extension Subscription.Position {
     /// Applies a step. Returns the change in the number of unsettled messages.
     fileprivate mutating func apply(_ step: SubscriptionStep, moved: [OffsetRanges]) -> Int {
         let before = attempts.messageCount
-        // An operator may have dropped a damaged entry. The messages that it passed must not count as settled.
+        // A gap means that an earlier step is missing, for example because an operator dropped a damaged entry. The
+        // messages in the gap must not count as settled.
         if next < step.passed.lowerBound { attempts.set(Attempt(next..<step.passed.lowerBound, count: 0)) }
         next = max(next, step.passed.upperBound)
         isCommitNewer = false

@@ -2,8 +2,8 @@ import HoldfastBytes
 
 /// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
 ///
-/// No lookup by name or id, no list and no count has the internal or exclusive queues, unless its name begins with
-/// "stored". Neither do the lookups by number that return nil for a missing topic.
+/// Internal and exclusive queues are hidden. Lookups by name or id, lists and counts leave them out, and lookups by
+/// number that return an optional return nil for them. Members whose names start with "stored" include them.
 extension Broker {
     /// Number that the next new topic or queue gets.
     package var nextTopicNumber: UInt32 { directory.nextNumber }
@@ -25,8 +25,8 @@ extension Broker {
         topicNumber(named: name).flatMap(directory.slot).map { directory.topics[$0].sources.map(\.name) } ?? []
     }
 
-    /// Names that the topic `target` must get as its `Topic.sources` before it takes a copy from the topic `origin`.
-    /// A copy of a copy keeps its first source.
+    /// Names to add to the `Topic.sources` of `target` before a record of the topic `origin` is copied to it. If
+    /// `origin` is itself a retry or dead-letter topic, its own sources are used instead of its name.
     package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString] {
         let known = directory.slot(target).map { directory.topics[$0].sources } ?? []
         return (TopicName.isOfGroup(origin) ? sources(ofTopic: origin) : [origin]).filter { name in

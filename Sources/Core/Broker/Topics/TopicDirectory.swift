@@ -22,7 +22,7 @@ struct TopicDirectory: Sendable {
         /// Maximum number of queues. Queues count neither as topics nor as partitions.
         var queues = 250_000
         var internalQueues = 50_000
-        /// Number of internal queues from which no user gets another delay queue of its own.
+        /// Once there are this many internal queues, no user gets another delay queue of its own.
         var ownDelayQueues = 20_000
     }
 
@@ -45,7 +45,7 @@ struct TopicDirectory: Sendable {
     var attemptTotal = 0
     /// Number of topics, without the queues.
     private(set) var topicUsage = Tally<Principal>()
-    /// Number of the topics of groups. They count in `topicUsage`, too.
+    /// Number of retry and dead-letter topics. They count in `topicUsage`, too.
     private(set) var groupTopicUsage = Tally<Principal>()
     private(set) var partitionUsage = Tally<Principal>()
     /// Memory of all `Topic.sources`, in bytes.
@@ -93,7 +93,7 @@ struct TopicDirectory: Sendable {
     func number(id: TopicID) -> UInt32? { numberOfID[id] }
 
     /// Number of the topic whose name equals `name` or differs from it only in '.' and '_'; nil if there is none.
-    /// The result means nothing once such names are exempt from collisions.
+    /// Unreliable if `TopicName.isExemptFromCollisions(name)`, because several such topics may then exist.
     func number(collidingWith name: ByteString) -> UInt32? { numberOfMetricName[TopicName.metricName(of: name)] }
 
     /// Adds a new topic. It must have the next number, and an unused name and id.

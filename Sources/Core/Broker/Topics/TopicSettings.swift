@@ -71,7 +71,8 @@ package struct TopicSettings: Hashable, Sendable {
         localRetentionBytes = other.localRetentionBytes
     }
 
-    /// Records that retention deletes at the same limit are not worth a remote segment.
+    /// Effective local limit, given the overall retention limit `whole`. Nil if there is none, or if retention deletes
+    /// the records no later than they would move to a remote segment.
     private func localLimit(_ local: Int64, of whole: Int64) -> Int64? {
         let limit = local == -2 ? whole : local
         let isDeletedFirst = deletesOldRecords && !keepsUnread && whole >= 0 && whole <= limit
@@ -96,7 +97,8 @@ package struct TopicSettings: Hashable, Sendable {
         func limit(_ name: ByteString) -> Int64 {
             (defaults + overrides).last { $0.name == name }.flatMap { Int64($0.value) } ?? .max
         }
-        // An asynchronous flush comes within 10 ms, after any number of records. It cannot keep stricter limits.
+        // An asynchronous flush happens within 10 ms, regardless of the number of records. So it is turned off if
+        // `flush.messages` or `flush.ms` demands more.
         usesAsyncFlush = limit("flush.messages") == .max && limit("flush.ms") >= 10
     }
 

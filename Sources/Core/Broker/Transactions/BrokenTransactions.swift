@@ -1,11 +1,11 @@
 import HoldfastBytes
 
-/// Finds the committed transactions that may lack a part, because log entries are damaged or skipped. No running
-/// node uses this type.
+/// Finds the committed transactions that may be incomplete, because log entries are damaged or skipped. No running node
+/// uses this type.
 ///
-/// An abort can replace a Kafka commit only while the log entry is its only record. That ends when a snapshot covers
-/// the entry, or when its markers are copied by a move, a compaction or an upload to tiered storage. It also ends
-/// when one of its records may have become a dead letter.
+/// Such a Kafka commit can be turned into an abort (`Commit.canAbort`) only while nothing but its log entry reflects
+/// it. It is too late once a snapshot covers the entry, or once a move, a compaction or an upload to tiered storage has
+/// copied its markers. It is also too late once one of its records may have been copied as a dead letter.
 package struct BrokenTransactions {
     package struct Commit {
         package let index: UInt64

@@ -19,7 +19,8 @@ package struct Transaction: Equatable, Sendable {
 
     /// Memory charged for a transactional id, in bytes, without its name.
     static let baseBytes = 1_280
-    /// Size of the partitions and offsets that `baseBytes` covers. So small transactions need no further room.
+    /// Bytes of partitions and offsets that are included in `baseBytes`, so a small transaction is charged nothing
+    /// extra.
     private static let includedBytes = 1_024
 
     /// Offsets of a consumer group that will be committed together with the transaction.

@@ -290,7 +290,7 @@ extension LogExamination {
 
     var tailReadFailure: DiskError? { segments.last?.scan.tailReadFailure }
 
-    /// Last entry that was written according to the hint, if the log ends before it and no truncation explains that.
+    /// Last entry written according to the `TailHint`, if the log ends before it and no truncation explains that.
     private var vanishedEnd: UInt64? {
         guard let hint, hint.last > last.index else { return nil }
         return state.isStale(epoch: hint.epoch, index: last.index + 1) ? nil : hint.last
@@ -309,15 +309,17 @@ extension LogExamination {
         return mayBeDamage || tailReadFailure != nil || vanishedEnd != nil || isShortened || endsInDamage
     }
 
-    /// Whether a torn tail that the hint does not name is a write that never finished, and so was never acknowledged.
+    /// Whether a torn tail beyond the last entry in the `TailHint` is a write that never finished, and so was never
+    /// acknowledged.
     private func isInterruptedWrite(_ tail: TornTail, hasRegularSize: Bool) -> Bool {
         guard committed.index <= last.index else { return false }
         return switch tail {
         case .unwrittenSector: true
         case .endOfFile: hasRegularSize
-        // Within one boot, the hint names every acknowledged entry.
+        // If the machine has not rebooted since the hint was written, the hint covers every acknowledged entry.
         case .garbled: hint?.cacheIdentity == disk.cacheIdentity
-        // Even the hint of this boot is outdated if the volume was detached, so clear damage always counts.
+        // Clear damage always counts as a possible loss. Even without a reboot, the hint is outdated if the volume was
+        // detached.
         case .wrongByte: false
         }
     }

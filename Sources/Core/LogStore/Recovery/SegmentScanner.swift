@@ -217,7 +217,8 @@ struct SegmentScanner {
         guard let candidates else { return nil }
         for candidate in candidates.all where isAhead(candidate) {
             scan.flushedMark = max(scan.flushedMark, min(candidate.flushedMark, candidate.index - 1))
-            // Entries of one write have the same mark. Only the commit proves that they were durable.
+            // Entries that were written together have the same `flushedMark`, so their headers prove nothing about each
+            // other. Only `committed` can prove that they were durable.
             scan.flushedMark = max(scan.flushedMark, min(committed, candidate.index))
         }
         for candidate in candidates.all where candidate.offset < offset && candidate.epoch >= epoch {

@@ -38,7 +38,8 @@ extension LogStore {
     }
 
     /// Deletes all entries through `end`, the last one of a segment, and switches to a peer's snapshot. The snapshot
-    /// must be durable and free `end`. Changes nothing, and returns no operations, while writes are unfinished.
+    /// must be durable, and must need no entry up to `end`. Changes nothing, and returns no operations, while writes
+    /// are unfinished.
     package func begin(after end: UInt64, with snapshot: SnapshotMetadata) -> [DiskOperation] {
         let older = snapshots.current
         let adopted = state.adoptedSnapshot
@@ -66,7 +67,8 @@ extension LogStore {
         return LogPoint(index: index, term: term, chain: chain)
     }
 
-    /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which frees `point`.
+    /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which must need no entry up to
+    /// `point`.
     package func begin(insideSegmentAfter point: LogPoint, with snapshot: SnapshotMetadata) -> [DiskOperation] {
         guard point.index < snapshot.firstNeededIndex && point.index < last.index else {
             fatalError("LogStore: to begin after \(point) of \(last) with \(snapshot)")
@@ -92,9 +94,9 @@ extension LogStore {
         damage.removeAll { $0.last < start }
     }
 
-    /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot must be durable and
-    /// free `base`. Even if the snapshot covers later entries, the leader still sends the entries after `base`:
-    /// consumers need their records.
+    /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot must be durable, and
+    /// must need no entry up to `base`. Even if the snapshot covers later entries, the leader still sends the entries
+    /// after `base`: consumers need their records.
     ///
     /// All earlier operations must be finished. Changes nothing, and returns nil, if the new log cannot get a file:
     /// there is no spare file, and every segment is damaged or was partly sent to consumers. Try again after

@@ -32,7 +32,7 @@ package final class Leader {
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
-    /// Claims of the commands that are not applied yet, in log order.
+    /// Quota reservations of the commands that are not applied yet, in log order.
     private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var eviction = TransactionEviction()
     private var scheduler: WriteScheduler
@@ -100,7 +100,8 @@ package final class Leader {
         scheduler.admit(bytes, of: flow, appliedIndex: machine.appliedIndex, openIndex: openEntryIndex, log)
     }
 
-    /// Call this when a client waits for a command. Bulk producers then leave little in its way.
+    /// Call this when a client waits for a command, such as an offset commit. If the command is behind bulk writes, the
+    /// scheduler uses its shorter window for a while, so that further commands commit sooner.
     package func onClientCommand() { scheduler.onCommand(appliedIndex: machine.appliedIndex, at: context.clock.now) }
 
     /// Lets waiting clients write, as far as the window has room.
@@ -140,8 +141,8 @@ package final class Leader {
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
     }
 
-    /// Proposes one command as an entry of its own. `author` owns what the command makes. With `isReserved`, the caller
-    /// has the command's reservations in the `QuotaTable`.
+    /// Proposes one command as an entry of its own. `author` owns what the command creates. Pass `isReserved` if the
+    /// caller has already reserved the command's quota in the `QuotaTable`.
     package func propose(
         _ command: Command, by author: Principal = .anonymous, isReserved: Bool = false, waiter: (any CommitWaiter)?,
         ticket: UInt64
@@ -165,7 +166,7 @@ package final class Leader {
         }
     }
 
-    /// Reserves all that `command` adds. If it needs the room of idle transactional ids, proposes their eviction.
+    /// Reserves quota for all that `command` adds. If idle transactional ids must make room, proposes their eviction.
     private func reserve(for command: Command, by author: Principal) throws(BrokerError) -> [Reservation] {
         let victims = try eviction.eviction(before: command, by: author, machine.broker, quotas) {
             admission.isOpen($0) || admission.isEnding($0.producer.id) || commitLacksCopies($0)
@@ -181,7 +182,8 @@ package final class Leader {
         return claims
     }
 
-    /// Whether a retry of the last commit must still wait for `min.insync.replicas`. An evicted id could not tell.
+    /// Whether the last commit has not reached `min.insync.replicas` nodes yet. The transactional id must not be
+    /// evicted then, because a retry of the commit needs it to know which topics to wait for.
     private func commitLacksCopies(_ transaction: Transaction) -> Bool {
         let needed = transaction.committedTopics.map(neededCopies).max() ?? 0
         return needed > 0 && !hasCopies(needed, of: transaction.commitIndex)
@@ -355,8 +357,8 @@ package final class Leader {
         isActive && consensus.raft.flushedIndex(copies: copies) >= index
     }
 
-    /// Number of voters from which this leader can expect a copy, itself included. A majority makes it ready before all
-    /// voters have replied, so it also counts those whose first reply may still be on its way.
+    /// Number of voters that this leader expects to store its entries, itself included. A new leader starts once a
+    /// majority has replied, so voters whose first reply may still be in flight also count.
     package var availableVoterCount: Int {
         consensus.raft.membership.voters.count { consensus.raft.answers($0) || consensus.raft.awaitsFirstReply(of: $0) }
     }

@@ -3,7 +3,8 @@ import HoldfastReplication
 
 /// One client's state in the `WriteScheduler`.
 package final class WriteFlow {
-    /// Called when a write that had to wait should be tried again. Nil if the client tries in every turn anyway.
+    /// Called when a write that had to wait should be tried again. Nil if the client retries in every turn of the event
+    /// loop anyway.
     package var onTurn: (() -> Void)?
 
     fileprivate struct Round {
@@ -25,7 +26,8 @@ package final class WriteFlow {
     package init() {}
 }
 
-/// Tells whether any client makes only small writes, or sends commands. It samples one client's round at a time.
+/// Detects *small clients*: those that make only small writes, or send commands. While there are any, the scheduler
+/// uses its shorter window. It samples one client's round (see `WriteScheduler`) at a time.
 private struct SmallClients {
     /// Time for which a bulk write marks its client as a bulk producer.
     static let bulkTime = Duration.seconds(1)
@@ -34,13 +36,14 @@ private struct SmallClients {
 
     /// A client whose current round began with a small write. That may be the first of a burst.
     var candidate: WriteFlow?
-    /// The latest small round, and the time of the latest one of any other client.
+    /// The small client that was seen last, and when. `otherSeenAt` is when a different one was last seen.
     private var last: (flow: WriteFlow, at: Instant)?
     private var otherSeenAt: Instant?
-    /// Time until which a command counts. It does not follow the pauses, or each consumer's periodic offset commit
-    /// would keep the window short for good.
+    /// Time until which the last command counts as a small client. This uses the fixed `commandTime`: with the adaptive
+    /// `holdTime`, a consumer's periodic offset commits would keep the window short forever.
     private var hasCommandUntil = Instant.zero
-    /// Time for which small clients count as present after a write. It covers three of their recent pauses.
+    /// Time for which small clients count as present after a write. It adapts to at least three times the last interval
+    /// between their writes, within `holdTimes`.
     private var holdTime = holdTimes.lowerBound
 
     /// A bulk producer's first batch is often small, so the latest client counts only until it makes a bulk write.
@@ -67,8 +70,13 @@ private struct SmallClients {
 
 /// Decides whose records enter the log next, so that a bulk producer does not delay other clients.
 ///
-/// In each round of commits, a client may write a few bytes without waiting. Further writes are bulk writes, and need
-/// room in the `CommitWindow`. Clients that find none take turns, with the same number of bytes for each turn.
+/// A client's *round* starts with a write, and ends when the entry with that write is applied. In each round, the
+/// client may write `smallBytes` without waiting. Further writes are bulk writes, and need room in the `CommitWindow`,
+/// which limits the uncommitted bytes. Clients that find no room queue up and take turns, with `quantum` bytes for each
+/// turn.
+///
+/// If the log is never idle, a *probe* measures the commit latency without load: bulk writes pause, and the leader
+/// commits an empty entry.
 struct WriteScheduler {
     /// State of the leader's log.
     struct Log {
@@ -166,8 +174,9 @@ struct WriteScheduler {
         return (windowBytes - log.uncommittedBytes, bulkIndex <= log.appliedIndex)
     }
 
-    /// One bulk write always fits, so small writes cannot starve it. Beside small clients, half of a further one must
-    /// fit. If all of it had to, the window would never learn that two fit.
+    /// Whether a bulk write may start. If no other one is uncommitted, it always may, so small writes cannot starve it.
+    /// Otherwise it needs one free byte or, while small clients are present, room for half of its size. If it needed
+    /// room for all of it, the window would never learn that two such writes fit.
     private func fits(_ bytes: Int, into room: Room) -> Bool {
         room.isEmpty || room.bytes >= (isShared ? bytes / 2 : 1)
     }

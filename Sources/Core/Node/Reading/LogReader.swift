@@ -7,7 +7,8 @@ import HoldfastReplication
 /// Reads log entries and parts of them, from memory or the disk. Reports each unreadable entry for repair.
 ///
 /// An entry may have batches of thousands of partitions. So only the wanted ranges are read, verified and kept in
-/// memory. If a range does not match its checksums, the checksum of its whole entry decides.
+/// memory. If a range does not match its checksums, the whole entry is read, and the range counts as damaged only if
+/// the entry's checksum is wrong, too.
 package final class LogReader {
     /// Approximate number of bytes, and number of ranges, that one job verifies. Other readers get their turn then.
     private static let verifyBytes = 4 << 20

@@ -3,14 +3,17 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastReplication
 
-/// Keeps one user from filling the disks for all. An owner's quota is four times as much as stays free. So the largest
-/// owner is refused first, a single topic gets four fifths of the space, and the others go on in the rest.
+/// Keeps one user from filling the disks for all. An owner's quota is four times the space that is still free. For
+/// example, on a 100 GB disk, a sole owner reaches its quota at 80 GB, and the other 20 GB remain for other users. All
+/// quotas shrink as the disk fills, so the largest owner is refused first.
 ///
-/// Dead bytes in the log count as free, because moves reclaim them. They count for at most three times the space that
-/// is really free. So the largest owner is still refused first if moves fall behind.
+/// Dead bytes in the log (deleted or settled records) count as free, because the leader reclaims them by moving live
+/// batches out of old segments. They count for at most three times the space that is really free. So the largest owner
+/// is still refused first if these moves fall behind.
 ///
-/// An owner above its quota loses its largest topics first: a topic is blocked if it is larger than the amount that its
-/// owner lacks to twice the quota. At twice the quota, all of the owner's topics are blocked.
+/// When an owner exceeds its quota, its largest topics are blocked first: those that are larger than twice the quota
+/// minus the owner's usage. With a quota of 40 GB and a usage of 70 GB, these are its topics above 10 GB. At twice the
+/// quota, all of the owner's topics are blocked.
 ///
 /// An administrator often owns the topics of many users, so each of its topics has a quota of its own.
 ///
@@ -35,8 +38,9 @@ package final class DiskQuotas {
     package private(set) var blockedSenders: Set<Principal> = []
     /// Large topics and queues of the owners that are above their quota, and not in `blockedOwners`.
     private var largeTopics: Set<UInt32> = []
-    /// For each owner with blocked topics, the usage up to which they take the results of workers. It is set when the
-    /// block begins, and when it comes to cover all of the owner's topics or ceases to.
+    /// For each owner with blocked topics, the usage up to which they still accept results; see
+    /// `isBlocked(_:forResult:)`. It is set when blocking starts, and again when `isForAll` (all of the owner's topics
+    /// are blocked) changes.
     private var ceilings: [Principal: (bytes: Int, isForAll: Bool)] = [:]
     /// Quotas of which more than a quarter is used, each with the bytes that are left. Only those of administrators
     /// name a topic.
@@ -83,8 +87,9 @@ package final class DiskQuotas {
         return blockedOwners.contains(owner) || largeTopics.contains(topic)
     }
 
-    /// Like `isBlocked`. A worker must store its result before its ack makes room. So a blocked queue takes results,
-    /// until its owner has grown by a quarter of the space that was free when the block began.
+    /// Like `isBlocked`, with an exception for *results*: messages whose publisher holds unacked messages of about the
+    /// same size. Such a worker must publish its result before it acks its input, which frees space. So a blocked queue
+    /// accepts results until its owner has grown by a quarter of the space that was free when blocking started.
     package func isBlocked(_ topic: UInt32, forResult isResult: Bool) -> Bool {
         guard isBlocked(topic) else { return false }
         guard isResult, let owner = machine.broker.owner(ofRecordsIn: topic), let ceiling = ceilings[owner] else {
@@ -114,7 +119,8 @@ package final class DiskQuotas {
         guard settings.replication.minimumFreeBytes > 0, settings.replication.spaceInterval > .zero,
             settings.enforcesDiskQuotas
         else { return }
-        // Writes that have waited for a low disk must not meet the quotas of that time.
+        // Read the free space as soon as writes are unblocked. Otherwise the waiting writes would be checked against
+        // quotas from the time when the disk was low.
         let isUnblocked = wereWritesBlocked && !diskSpace.areWritesBlocked
         wereWritesBlocked = diskSpace.areWritesBlocked
         if isUnblocked || context.replication.isDue(every: settings.replication.spaceInterval, atOnce: true) {
@@ -129,10 +135,11 @@ package final class DiskQuotas {
         usage.add(halfMessageBytes)
         let sealed = storage.log.sealedSegments(through: machine.appliedIndex)
         let logBytes = sealed.reduce(0) { $0 + Int($1.bytes) - Int(LogStore.segmentHeaderBytes) }
-        // The segments that stay for the bucket are a part of the headroom.
+        // Obsolete segments that are kept only for upload to the bucket already count in `headroom`.
         deadBytes = max(logBytes - Int(diskSpace.bytesForBucket) - usage.total, 0)
         freeBytes = headroom + min(deadBytes, Self.deadBytesPerFreeByte * headroom)
-        // A low disk blocks no further owner: it blocks all writes, or leadership moves to a node with space.
+        // Without free space, all quotas would be 0, so leave the blocked owners as they are. A low disk blocks all
+        // writes anyway, or leadership moves to a node with space.
         if freeBytes > 0 { block(bytes) }
         if isExceeded { onBlocked() }
     }

@@ -13,7 +13,7 @@ package final class QuotaTable {
     package var limits: ResourceLimits
     private let machine: BrokerMachine
     private var local = Resource.allCases.map { _ in Tally<Principal>() }
-    /// Quota usages that somebody holds. Each removes itself.
+    /// The `QuotaUsage` objects that are in use, by owner. Each removes itself when its last reference is dropped.
     var held: [Principal: Entry] = [:]
     /// Sum of `held`, for each resource.
     var heldTotals = Resource.allCases.map { _ in 0 }
@@ -50,7 +50,8 @@ package final class QuotaTable {
     package func isQuotaUsedUp(of resource: Resource) -> Bool {
         // The oldest evicted ids make room, so they cause no refusal.
         if resource == .evictedTransactions { return false }
-        // Such an owner leaves less than two thirds of the limit free. This check needs no walk over the owners.
+        // Fast path: a quota is half of what the other owners leave, so nobody is near it while the total is below a
+        // third of the limit.
         guard use(of: resource, by: .cluster).total >= limits[resource] / 3 else { return false }
         let usage = usage(of: resource)
         // Idle transactional ids are evicted, so they cause no refusal.
@@ -92,7 +93,8 @@ package final class QuotaTable {
     }
 
     /// Calls `evict` for an owner's `holders`, in their order, until the owner is within its quota. The largest owner
-    /// comes first. While that owner stays above its quota, the others lose nothing: it has shrunk their quotas.
+    /// comes first. If it stays above its quota, nothing is evicted from the smaller owners, because its excess is what
+    /// has shrunk their quotas.
     package func reclaim<Holder>(
         _ resource: Resource, from holders: [Holder], owner: (Holder) -> Principal, evict: (Holder) -> Void
     ) {

@@ -39,9 +39,9 @@ extension Replica {
     package var raft: Raft { _read { yield consensus.raft } }
     package var log: LogStore { _read { yield storage.log } }
     package var broker: Broker { machine.broker }
-    /// `RateQuotaTable.changedAt`. Each request needs it, and this is cheaper than the way through `broker`.
     package var hasDiverged: Bool { comparison.hasDiverged }
     package var accessIndex: UInt64 { machine.broker.accessIndex }
+    /// `RateQuotaTable.changedAt`. Each request needs it, and this is cheaper than the way through `broker`.
     package var rateQuotasChangedAt: UInt64 { machine.broker.rateQuotasChangedAt }
     /// Largest timestamp of an entry that this node has stored since its start, in milliseconds since 1970.
     package var lastTimestamp: Int64 { appender.lastTimestamp }

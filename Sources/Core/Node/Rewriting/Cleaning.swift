@@ -8,8 +8,9 @@ import HoldfastRecords
 /// 2. Read the partition up to the last record of the first pass, and keep only the last record of each key in new
 ///    batches.
 ///
-/// While writes are blocked, a trial comes first, also in the middle of the second pass. It only measures the result.
-/// A result that does not fit the reserve is written in steps (see `Rewriter.cleaningLimit`).
+/// While a low disk blocks writes, the second pass starts with a *trial*: a dry run that only measures how much would
+/// be freed. If writes become blocked during the second pass, the trial covers the rest of it. A result that does not
+/// fit into the reserved disk space is written in steps (see `Rewriter.cleaningLimit`).
 final class Cleaning: RewriteTask {
     private struct Trial {
         /// Offset at which the second pass goes on afterwards.
@@ -59,11 +60,13 @@ final class Cleaning: RewriteTask {
         if rewriter.mayRead() { read() }
     }
 
-    /// Whether the compaction includes active records, because space is short.
+    /// Whether the compaction includes *active* records, because space is short. These are the newest records, which
+    /// Kafka would not compact yet.
     var isEarly: Bool { plan.scope != .regular }
 
-    /// Extends the first pass to all active records if their older half repeats hardly any key. Writing that half alone
-    /// would use up the time that is left, and might free nothing. Returns false if the pass ends here.
+    /// Extends the first pass to all active records if their older half has hardly any duplicate keys. Rewriting only
+    /// that half might free nothing, and would use up the time until the disk is full. Returns false if the pass ends
+    /// here.
     private func includeNewerHalf() -> Bool {
         let offsets = plan.end - max(plan.dirtyFrom, plan.from)
         guard plan.scope == .olderHalf, Int64(keys.count) * 100 / SpacePlanner.shortLivePercent > offsets,

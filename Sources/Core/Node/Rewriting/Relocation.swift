@@ -85,7 +85,8 @@ final class Relocation: RewriteTask {
 
     private var isFull: Bool { step.isFull || step.byteCount >= rewriter.stepBytes }
 
-    /// Takes the next partition, and further ones while they all fit into the step as a whole.
+    /// Starts to move the next partition, and further ones as long as they all fit completely into the current step
+    /// (one log entry).
     private func beginMoves() {
         var room = Int64(rewriter.stepBytes - step.byteCount)
         while moves.count < min(Self.maximumMoves, step.freeParts), let key = keys.first {
@@ -146,7 +147,8 @@ final class Relocation: RewriteTask {
         end(move)
     }
 
-    /// A partition whose part is not closed waits for the next scan: its batches were deleted or cannot be read now.
+    /// Stops reading a partition. If its part was not added to `step`, its batches were deleted or cannot be read now,
+    /// and the partition is left for the next scan.
     private func end(_ move: Move) {
         moves.removeAll { $0 === move }
         proceed()

@@ -12,7 +12,8 @@ final class Rewriter: CommitWaiter {
     private unowned let replica: Replica
     private let leader: Leader
     private let schedule: TaskSchedule
-    /// Whether writes are blocked. Rewriting then uses the reserve, and does only work that frees space.
+    /// Whether a low disk blocks client writes. Rewriting then uses the *reserve*, the disk space that is still free at
+    /// that point, and does only work that frees space.
     private(set) var isDiskLow = false
     private var scanner: RewriteScanner?
     /// Work that the last search has found, in order.
@@ -27,12 +28,13 @@ final class Rewriter: CommitWaiter {
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
     private var isThrottled = false
     private var planner: SpacePlanner
-    /// Number of bytes that the planned move, and compactions in the reserve, may still write. It ends a move whose
-    /// estimate was too low.
+    /// Number of bytes that the planned move may still write. While writes are blocked, compactions count against it,
+    /// too. A move that exceeds it, because its size was underestimated, is abandoned.
     private var room: Int64 = 0
-    /// Largest room for rewrites since writes are blocked. Compaction leaves half of it to the moves that must follow.
+    /// Largest value of `room` since writes were blocked. Compaction leaves half of it for the moves that must follow.
     private var largestRoom: Int64 = 0
-    /// Offsets of the last compaction of each partition that has not passed its trial since writes are blocked.
+    /// Compactions that have not passed their trial (a dry run, see `Cleaning`) since writes were blocked, with the
+    /// offsets of their plans. They are not tried again until these offsets change.
     private var uselessCleanings: [PartitionKey: [Int64]] = [:]
     /// Plan of the current task.
     private var currentPlan: Plan?
@@ -146,7 +148,8 @@ final class Rewriter: CommitWaiter {
         let cleanings = scan.cleanings(replica, survey)
         room = survey.room
         replica.diskSpace.wantedRoom = isDiskLow ? planner.wantedRoom ?? 0 : 0
-        // A compaction frees nothing while older live batches remain. It does not wait for a move that is repeated.
+        // The log is deleted only from its start, so a compaction frees nothing while older live batches remain. It
+        // therefore waits for a new move, but not for one that only repeats the previous move.
         let isNewMove = end != nil && end != replica.snapshots.holds.emptiedThrough
         isScanAwaited = !isDiskLow && isNewMove && (paused != nil || planner.isShort && !cleanings.isEmpty)
         if paused != nil, !isScanAwaited {
@@ -205,7 +208,8 @@ final class Rewriter: CommitWaiter {
         return !isThrottled
     }
 
-    /// Size at which a step ends, in bytes. It may become twice as large.
+    /// Target size of a step, which is one log entry with rewritten batches, in bytes. A step may reach twice this
+    /// size.
     ///
     /// While writes are blocked, steps get smaller towards the end of the segment. Each segment would otherwise leave
     /// about half a step unused, and a long move of full segments would use up the reserve.
@@ -224,8 +228,9 @@ final class Rewriter: CommitWaiter {
     /// Offset up to which the current compaction may replace the batches from `offset` on. It writes at most
     /// `remainingBytes` until it ends.
     ///
-    /// While writes are blocked, a result that does not fit the reserve is written in steps. Each step replaces only
-    /// batches that a move would copy otherwise, so the deletion of their segments pays for it.
+    /// While writes are blocked, a result that does not fit into the reserve is written in steps. Each step replaces
+    /// only batches that a move would have to copy anyway, so deleting their segments frees the space that the step
+    /// used.
     func cleaningLimit(in key: PartitionKey, from offset: Int64, remainingBytes: Int64) -> Int64 {
         if !isDiskLow || remainingBytes <= room - largestRoom / 2 { return .max }
         guard case .resume(let end) = currentPlan else { return offset }

@@ -167,7 +167,8 @@ final class SharedRelocation: RewriteTask {
         }
     }
 
-    /// Leaves the remaining batches for the next scan, because one of them cannot be read now. No queue goes on alone.
+    /// Leaves the remaining batches of all queues for the next scan, because one batch cannot be read now. If some
+    /// queues continued without the others, the batches that they share would be stored twice.
     private func stop() {
         unlocated = []
         heap = Heap()

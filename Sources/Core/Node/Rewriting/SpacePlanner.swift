@@ -1,7 +1,9 @@
 import HoldfastBroker
 import HoldfastLogStore
 
-/// Decides which old segments the leader empties. It judges a move by the bytes that the move really frees.
+/// Decides which old segments the leader empties. A *move* copies their live batches to the end of the log, so that the
+/// segments can be deleted. The planner judges a move by the bytes that it really frees. A segment is *dense* if more
+/// than `livePercent` of it is live. *Headroom* is the number of bytes that can be written until writes are blocked.
 ///
 /// - Waiting makes a move cheaper, because more records die. So dense segments stay until space is *short*: the log has
 ///   more dead bytes than the disk has headroom.
@@ -27,7 +29,8 @@ struct SpacePlanner {
         var firstPinned = UInt64.max
         /// See `LogHolds.ranges`.
         var holds: [Range<UInt64>] = []
-        /// Like `holds`, but always with the hold of the bucket. A dense move in it would only fill the disk.
+        /// Like `holds`, but always includes the segments that the continuous backup has yet to upload. They cannot be
+        /// deleted yet, so moving dense ones would only fill the disk.
         var denseHolds: [Range<UInt64>] = []
         /// Number of bytes that a move may write.
         var room = Int64.max
@@ -36,7 +39,8 @@ struct SpacePlanner {
         var areWritesBlocked = false
         /// Whether a disk quota is nearly used up. A queue's settled messages count for it until they are moved.
         var isQuotaUsedUp = false
-        /// Whether a compaction can only go on in the segments that are emptied. Its gain pays for the move.
+        /// Whether a compaction is paused for lack of space, and can continue only in segments that are being emptied.
+        /// The move is then planned however dense they are, because the compaction frees the space.
         var isAwaitedByCleaning = false
     }
 
@@ -124,7 +128,8 @@ struct SpacePlanner {
     /// headroom to the producers.
     private mutating func step(in log: Survey, _ segments: ClosedRange<Int>) -> Int? {
         let first = segments.lowerBound
-        // The reserve pays for one step at a time. The last step must have freed its segments, or is repeated.
+        // While writes are blocked, there is space for only one step at a time. Wait until the segments of the previous
+        // step are deleted. If that step has not emptied them, repeat it.
         if log.areWritesBlocked, first > 0 { return nil }
         let end = log.areWritesBlocked && lastEnd >= log.segments[first].last ? lastEnd : .max
         var bytes: Int64 = 0

@@ -8,8 +8,9 @@ package enum InternalQueueName {
     static let parked: ByteString = "parked"
 }
 
-/// Target of a record in an internal queue, and the event that the record waits for. The envelope is always the last
-/// header, so a client's header of the same name has no effect.
+/// Header of a delayed message or a half message (a RocketMQ transactional message that awaits its commit or rollback).
+/// Both wait in internal queues. The envelope names the record's target, and the event that it waits for. It is always
+/// the last header, so a client's header of the same name has no effect.
 package struct PendingEnvelope: Equatable, Sendable {
     /// The producer of a half message.
     package struct Origin: Equatable, Sendable {
@@ -85,8 +86,9 @@ package struct PendingEnvelope: Equatable, Sendable {
         return RecordHeader(name: Self.headerName, value: writer.finish())
     }
 
-    /// Internal queue in which a new record with this envelope begins. A due time waits there for a second at most,
-    /// because `now` may be wrong. The leader chooses the next queue, by the time at which it looks at the record.
+    /// Internal queue in which a new record with this envelope starts. A record with an absolute due time waits there
+    /// for at most a second, because `now` may be wrong. The leader then chooses the next delay queue, based on its own
+    /// time.
     package func firstQueue(of sender: Principal, now: Int64, _ broker: Broker) -> ByteString {
         switch event {
         case .age(let milliseconds, _): broker.delayQueue(within: milliseconds, of: sender)

@@ -33,7 +33,9 @@ package struct ProducerGroup: Hashable, Comparable, Sendable, BinaryCodable {
     package static func < (left: Self, right: Self) -> Bool { (left.owner, left.name) < (right.owner, right.name) }
 }
 
-/// Rules for half messages. All nodes should have the same.
+/// Rules for half messages: RocketMQ's transactional messages, which stay invisible until their producer commits them.
+/// A *check* asks the producer whether to commit or roll back. A message that stays undecided is *parked* in a separate
+/// internal queue. All nodes should have the same settings.
 package struct HalfMessageSettings: Sendable {
     /// Age at which a message is first checked, unless it has its own.
     package var firstCheck = Duration.seconds(6)
@@ -83,7 +85,8 @@ package struct HalfMessageEnd: Sendable {
     package var owner: Principal?
     /// Numbers of the topics that the client is known to have the permission for; nil for all topics.
     package var allowedTopics: [UInt32]?
-    /// Name of the message's topic, if the client gives it. A repeated commit finds no message to tell the topic.
+    /// Name of the message's topic, if the client gives it. A retried commit needs it, because the half message that
+    /// names the topic is gone by then.
     package var topic: ByteString?
 
     package init(offset: Int64, _ decision: HalfMessageDecision) {

@@ -9,7 +9,8 @@ package struct QueueCounts: Equatable, Sendable {
     package let consumers: Int
 }
 
-/// Throws if the client may not make its request. The manager calls it after each wait, before the request acts.
+/// Throws if the client may not make its request. A request may wait, for example for a commit, and permissions may
+/// change meanwhile. So the manager calls this just before it runs the request.
 package typealias RequestPermit = () throws(QueueError) -> Void
 
 /// Called just before a purge or a deletion takes effect. It can throw to prevent that.
@@ -49,7 +50,7 @@ package struct Delivery: Equatable, Sendable {
     package let receipt: Receipt
     /// False only if no leader has delivered this message before.
     package let isRedelivered: Bool
-    /// Whether the queue tells its consumers the numbers of earlier deliveries. It is false if there are none.
+    /// Whether the consumer is told `requeues` and `failures`, as in a quorum queue. False if both are 0.
     package var showsCounts = false
 
     /// Number of earlier deliveries, as far as this leader knows. Only failed ones outlive a failover.
@@ -175,7 +176,8 @@ package struct Publication: Sendable {
     var delayed: DelayedCopies?
     /// Time of the first acknowledgement, for deduplication.
     package var time = IDTime.direct
-    /// Whether the publisher holds unacked messages of about this size. Only the disk quotas look at this.
+    /// Whether the message looks like the result of a worker's job: its publisher holds unacked messages of about this
+    /// size (`ResultAllowance`). Only the disk quotas look at this.
     package var isResult = false
 
     @inline(__always) init(

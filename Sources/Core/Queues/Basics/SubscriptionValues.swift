@@ -16,7 +16,7 @@ package enum SubscriptionError: Error, Equatable, Sendable {
 
 package typealias SubscriptionReply<Value> = (Result<Value, SubscriptionError>) -> Void
 
-/// Request of a consumer for messages.
+/// A *take*: one request for messages, such as a RocketMQ POP or a fetch of a Kafka share consumer.
 package struct TakeRequest: Sendable {
     package struct Source: Sendable {
         package let topic: UInt32
@@ -36,7 +36,8 @@ package struct TakeRequest: Sendable {
     package let group: ByteString
     /// Topics to take from. One answer has the messages of one topic. Missing subscriptions are made.
     package let sources: [Source]
-    /// Number of the request if it has an invisible time, or else of the consumer's session. It is not 0.
+    /// Identifies who holds the delivered messages: this request if it has an `invisibleTime` (RocketMQ), or else the
+    /// consumer's session (Kafka). It is not 0.
     package let token: UInt64
     /// Time for which the messages are hidden, in milliseconds. Nil locks them in the leader's memory instead.
     package let invisibleTime: Int64?
@@ -55,7 +56,8 @@ package struct TakeRequest: Sendable {
     package var user = Principal.anonymous
     /// Whether the answer may come from the group's retry topic instead. Its copies have passed a filter already.
     package var wantsRetries = false
-    /// Whether those retries may be copies from other topics. If not, the take gets none while the group has such.
+    /// Whether the consumer accepts retries whose originals are in other topics. If not, the take gets no retries at
+    /// all while the group has any of those.
     package var acceptsForeignRetries = true
 
     package init(group: ByteString, sources: [Source], token: UInt64, invisibleTime: Int64?) {
@@ -103,7 +105,7 @@ package struct TakeReceipt: Hashable, Sendable {
     }
 }
 
-/// A consumer's word on messages.
+/// What a consumer wants done with messages that it holds.
 package enum AckType: UInt8, Sendable, BinaryCodable {
     case accept
     /// The messages are delivered again: at once if they are locked, or else after a given time.
@@ -118,8 +120,9 @@ package struct SubscriptionLimits: Sendable {
     /// Number of unsettled messages from which a partition delivers only retries.
     package var unsettledOfPartition = 250_000
 
-    /// Maximum number of unsettled messages of a partition, while its owner has `own` of its `quota`. It falls to 1,000
-    /// and then to one. So one stalled group does not stop the owner's other groups.
+    /// Maximum number of unsettled messages of one partition. The subscription's owner has `own` unsettled messages in
+    /// total, and may have `quota`. The limit falls to 1,000 at half the quota, and to 1 at the full quota. So one
+    /// stalled group does not stop the owner's other groups.
     func unsettledOfPartition(own: Int, quota: Int) -> Int {
         min(unsettledOfPartition, own < quota / 2 ? .max : own < quota ? 1_000 : 1)
     }

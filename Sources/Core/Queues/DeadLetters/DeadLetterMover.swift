@@ -132,7 +132,7 @@ final class DeadLetterMover {
         let publication = accept(letter, of: queue, for: targets, nil)
         var refused = address(letter, to: letter.refusedBy)
         refused.history = publication.history
-        // The factor leaves room for the headers that the next death adds.
+        // The factor leaves room for the headers that are added when a full queue dead-letters the message again.
         log.ensureCapacity(for: publication.byteCount + 2 * refused.byteCount)
         if targets.isEmpty, letter.delayed == nil {
             log.settle(queue.summary(of: stored).offset, in: queue)
@@ -272,8 +272,8 @@ final class DeadLetterMover {
         return entrances.count == unvisited.count ? (entrances, .targetFull) : ([], .noPendingList)
     }
 
-    /// Whether a queue accepts a dead letter. No publisher can retry it, so messages that the broker has held back
-    /// must not take its place.
+    /// Whether a queue accepts a dead letter. No publisher can retry a refused one. So a queue also accepts it if it is
+    /// full only because the broker has held messages back, during a failover or behind an open Kafka transaction.
     private func takes(_ message: QueueMessage, in queue: LeaderQueue) -> Bool {
         writer.hasCapacity(in: queue, for: message) || queue.hasRoomWithoutPileUp
     }

@@ -24,8 +24,8 @@ package protocol RedriveRequest {
 /// Returns the dead letters of a group to its consumers. As in a queue, one log entry both brings messages to their
 /// `RedriveTarget` and removes their dead letters.
 ///
-/// Only the beginning of a topic can be deleted. So a dead letter that must stay is copied to the end if it is in the
-/// way.
+/// Records can be deleted only from the start of a topic. If the dead letter at offset 0 has no target and the one at
+/// offset 1 has one, the entry copies the first to the end of the topic, and deletes both offsets.
 final class GroupRedrive {
     /// The changes of one log entry.
     private struct Entry {
@@ -48,7 +48,8 @@ final class GroupRedrive {
     /// End of the dead letters when the redrive began. Messages that fail again are not moved again.
     private let end: Int64
     private var moved = 0
-    /// Offset of a dead letter with a target that a search has found behind others without one.
+    /// Offset of a movable dead letter that `advance(from:)` has found further on in the topic; -1 if none. The dead
+    /// letters before it that cannot move are then copied to the end.
     private var found: Int64 = -1
 
     init(
@@ -105,7 +106,8 @@ final class GroupRedrive {
         return letters.map { RedriveTarget(of: $0, group: group, kind: kind, broker, now: now) }
     }
 
-    /// The entry ends with the last dead letter that moves. If none does, it keeps them all.
+    /// Plans one log entry for `letters`. It deletes them through the last one that moves, and copies those that must
+    /// stay to the end of the topic. If none moves, it copies and deletes them all.
     private func plan(_ letters: [Record], at offsets: Range<Int64>, verified: Set<Int64>) -> Entry {
         var entry = Entry(offsets: offsets)
         for (letter, target) in zip(letters, targets(of: letters)) where moved + entry.moved < request.limit {
@@ -180,7 +182,8 @@ final class GroupRedrive {
         if let error = manager.topics.refusal(of: copy, at: key) { throw .refused(error) }
     }
 
-    /// The dead letters have stayed if a command just before the entry has deleted one of their targets.
+    /// Continues after `entry` is applied. If a command just before it has deleted one of its target topics, the dead
+    /// letters were not removed, and the redrive fails with an error that asks for a retry.
     private func onApplied(_ entry: Entry) {
         isStoringRetries = false
         guard context.broker.partition(source)?.logStartOffset ?? .max >= entry.offsets.upperBound else {

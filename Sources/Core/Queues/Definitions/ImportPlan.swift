@@ -115,7 +115,8 @@ package final class ImportPlan {
         if let error = new.invalidArgument { throw .invalidArgument(.exchange(new.name), error) }
         if let old = broker.routing[new.name] {
             try QueueManager.require(new, isEquivalentTo: old)
-            // A declaration changes nothing, but keeps an absent session from deleting the exchange.
+            // Declare it again anyway. Otherwise the cleanup of a session that is already gone could auto-delete the
+            // exchange (`QueueLifecycle.redeclaredExchanges`).
             if new.isAutoDelete { _ = append(.exchange(new)) }
             return false
         }
@@ -142,7 +143,7 @@ package final class ImportPlan {
             let old = registry.loaded[QueueID(number)] ?? registry.restored(number)
         {
             try QueueManager.require(new, isExclusive: false, isEquivalentTo: old)
-            // A declaration changes nothing, but counts as a use.
+            // Declare it again anyway: that counts as a use, and so delays the queue's automatic deletion.
             if new.isAutoDelete || old.settings.unusedLifetime != nil { _ = append(.queue(new)) }
             return false
         }

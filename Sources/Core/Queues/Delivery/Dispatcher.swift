@@ -124,7 +124,7 @@ final class Dispatcher {
         monitor.updateAlarm(of: queue)
         if !queue.consumers.woken.isEmpty, !queue.schedule.awaitsReadBarrier { notifyWoken(of: queue) }
         if !queue.waiters.operations.isEmpty || !queue.waiters.requests.isEmpty { scheduler.scheduleRetry(queue) }
-        // Another queue may free the room.
+        // Deliveries are limited while the `queueGaps` quota is used up. Poll, because another queue may free some.
         if queue.messages.mustCloseGaps, queue.consumers.count > 0 { scheduler.scheduleRetry(queue) }
         lifecycle.deleteIfUnused(queue)
     }
@@ -268,7 +268,8 @@ final class Dispatcher {
 
     // MARK: Pausing limits after a failover
 
-    /// Returns false if the pause is over. The beginning is logged, so that the next leader can continue the pause.
+    /// After a failover, expiry and length limits are paused while clients reconnect. Keeps the queue paused, or
+    /// returns false if the pause is over. Its start time is logged, so that the next leader can continue it.
     private func continuePause(of queue: LeaderQueue) -> Bool {
         guard let remaining = registry.sessions.remainingPause else { return false }
         if queue.timing.pausedSince == nil, queue.mayExpire, !queue.messages.ready.isEmpty {
@@ -279,7 +280,8 @@ final class Dispatcher {
         return true
     }
 
-    /// Applies the limits again. The pause counts for no time to live, and its messages count for no length limit.
+    /// Ends the pause. Its duration does not count towards any time to live. If a client was waiting, the messages that
+    /// have piled up meanwhile become a `Surplus`, which does not count towards a length limit.
     private func endPause(of queue: LeaderQueue) {
         guard let firstNew = queue.pausedAtOffset.take() else { return }
         let start = queue.messages.start
@@ -295,8 +297,9 @@ final class Dispatcher {
         log.saveTiming(of: queue)
     }
 
-    /// Makes a surplus of the earlier leaders' messages over the length limit. Consumers that are gone have held them,
-    /// or they were a surplus already. So only new messages push them out.
+    /// Keeps messages from earlier leaders that exceed the length limit, by making them a `Surplus`. For example, a
+    /// queue with a limit of 100 has 100 ready and 20 unacked messages. If their consumer is gone after a failover, 120
+    /// are ready. None is dropped until new messages arrive.
     private func keepInherited(of queue: LeaderQueue) {
         guard let end = queue.inherited.take()?.end, queue.settings.hasLengthLimit else { return }
         queue.surplus.raise(to: queue.messages.ready.count(in: 0..<end) - queue.capacity)
@@ -355,8 +358,8 @@ final class Dispatcher {
         return false
     }
 
-    /// Time for which a message could be delivered until `time`, in milliseconds. To save work, the result includes
-    /// the pauses while it is below the lifetime.
+    /// Age of a message at `time`, in milliseconds, without the periods in which it could not be delivered. To save
+    /// work, those periods are subtracted only once the plain age has reached the lifetime.
     private func age(of expiry: Expiry, in queue: LeaderQueue, at time: Int64) -> Int64 {
         guard time - expiry.timestamp >= expiry.lifetime else { return time - expiry.timestamp }
         let start = max(expiry.timestamp, context.broker.backups.restoredAt)

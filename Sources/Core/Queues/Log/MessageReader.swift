@@ -17,7 +17,7 @@ struct ReadCache {
     private var recent: MessageWindow?
     /// A second window, so that reading requeued messages or dead letters does not evict the next deliveries.
     private var other: MessageWindow?
-    /// Remains of earlier windows, in a queue with priorities.
+    /// In a queue with priorities: the parts of earlier windows that are kept for deliveries of lower priorities.
     fileprivate var ranked = RankedWindows()
     fileprivate var state = State.idle
     /// Whether the queue has one of the `MessageReader.permits`.
@@ -171,8 +171,8 @@ final class MessageReader {
 
     /// Keeps the messages of lower priorities that a window has beside the next delivery, which is at `offset`.
     ///
-    /// Each window gets the same share of the memory as it has of the backlog. Otherwise the first windows would take
-    /// all, and the others would be read once for each priority.
+    /// Memory is divided in proportion to size: a window with 1% of the backlog's bytes gets 1% of the memory.
+    /// Otherwise the first windows would take it all, and the others would be read once for each priority.
     private func rank(_ window: MessageWindow, around offset: Int64, in queue: LeaderQueue) {
         let priority = queue.messages.nextPriority
         guard priority > 0, queue.cache.ranked[offset] == nil, !queue.cache.ranked.isFull,

@@ -107,8 +107,9 @@ struct PendingQueueUpdate {
         isUrgent = true
     }
 
-    /// Adds a message for several queues. Consecutive messages for the same queues go into one shared batch. A small
-    /// message is copied instead if it would end other batches: many tiny batches are slow to read.
+    /// Adds a message for several queues. Consecutive messages for the same queues go into one shared batch. Starting a
+    /// shared batch closes the open batches of those queues, and many tiny batches are slow to read. So in that case a
+    /// small message is copied to each queue instead.
     mutating func append(_ publication: Publication, headers: [RecordHeader], timestamp: Int64, to targets: [Target]) {
         let indexes = targets.map { index(of: $0.queue) }
         let size = publication.size

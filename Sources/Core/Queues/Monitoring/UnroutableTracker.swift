@@ -38,11 +38,12 @@ struct UnroutableTracker {
     /// Time without a loss after which an exchange is forgotten.
     private static let quietTime = Duration.seconds(300)
     private static let maximumExchanges = 1_000
-    /// Bounds of one generation of `departed`, and of the bindings that count for one queue.
+    /// `departed.current` replaces `departed.previous` at `maximumDeparted` digests, or after `departedLifetime`. Only
+    /// the first `maximumBindings` bindings of a deleted queue are remembered.
     private static let maximumDeparted = 65_536
     private static let departedLifetime = Duration.minutes(60)
     private static let maximumBindings = 16
-    /// Maximum number of words in the fixed part of a pattern that counts.
+    /// Maximum number of words before the first wildcard of a topic pattern that `isLoss` still recognizes.
     private static let maximumWords = 4
 
     private var drops: [QueueName: UnroutableDrops] = [:]

@@ -30,9 +30,11 @@ final class DelayScheduler {
         var observed: (end: Int64, at: Instant) = (0, .zero)
         /// Time before which a failed read is not retried.
         var retryAt = Instant.zero
-        /// Offsets in which the postponed messages are being tried before their time, and the beginning of that sweep.
+        /// Remaining offsets and start time of the current *sweep*: a pass over the queue that retries postponed
+        /// messages before their backoff is over. Nil between sweeps.
         var sweep: (offsets: Range<Int64>, since: Instant)?
-        /// Whether an obstacle has ended. The sweep begins a pause later, when the last postponement is applied.
+        /// Whether a `PendingMover.Obstacle` has gone, such as an exceeded disk quota. The sweep starts at least 250 ms
+        /// later, so that the entry of the last postponed message can be applied first.
         var needsSweep = false
         /// Earliest time for the next sweep.
         var nextSweepAt = Instant.zero
@@ -183,8 +185,9 @@ final class DelayScheduler {
         guard left <= 0 || age >= queue.wait else { return false }
         return read(offset, of: queue) { message in
             guard left > 0 else { return release(message, of: queue.messages) }
-            // While no majority of the clocks agrees, `time` may be behind. A long queue would then make the
-            // message late. If it may be due already, it waits for as long as it may be overdue: each wait doubles.
+            // While no majority of the clocks agrees, `time` may lag, so `left` may be too long. Limit the wait to the
+            // distance between `due` and the latest plausible time. A message that may be 4 seconds overdue waits up to
+            // 4 seconds, then up to 8, and so on.
             if case .time(let due) = event { left = min(left, max(abs(due - mover.arrivalTime), 1_000)) }
             let next = mover.delayQueue(within: left, for: message, of: queue.messages)
             return mover.dropIfOrphaned(offset, of: queue.messages, target: message.envelope.target)
@@ -197,8 +200,9 @@ final class DelayScheduler {
         queue.inheritedEnd = 0
     }
 
-    /// Tries the next postponed message before its time, because an obstacle has ended. Returns false if there is
-    /// nothing to do now. A sweep reads the whole queue, so the pause after it is ten times as long as it has taken.
+    /// Retries the next postponed message before its backoff is over, because an obstacle has gone. Returns false if
+    /// there is nothing to do now. A sweep reads the whole queue, so the pause after it is ten times its duration,
+    /// within the bounds of `sweepPause`.
     private func sweep(_ queue: DelayQueue) -> Bool {
         let now = context.now
         if queue.sweep == nil, now >= queue.nextSweepAt {

@@ -4,7 +4,8 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
 
-/// Requests the missing ends of half messages from their producers, and parks the messages that get none.
+/// Sends RocketMQ's transaction *checks*, which ask a producer to commit or roll back a half message that is still
+/// open. After too many checks or too much time, the message is *parked*: moved to a queue for an operator.
 ///
 /// The checker reads each message that stays open once, and then keeps a timer for it. A new leader does that in the
 /// background, and takes the number and the time of the checks from the log.
@@ -45,7 +46,8 @@ final class HalfMessageChecker {
     /// Timer whose message is being read.
     private var current: Timer?
     private var scanned: Int64 = 0
-    /// End of the queue one and two ticks ago. Newer messages get no timer yet, because most end at once.
+    /// End offset of the queue one and two ticks ago. Newer messages get no timer yet, because most are committed or
+    /// rolled back at once.
     private var recentEnds: (last: Int64, earlier: Int64) = (0, 0)
     /// Names of producer groups, so that the timers share their memory.
     private var groupNames: Set<ProducerGroup> = []

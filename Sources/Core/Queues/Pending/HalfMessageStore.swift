@@ -3,7 +3,9 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Ends and lists half messages, open and parked ones. Requests run in the order of their arrival.
+/// Commits, rolls back and lists the half messages of RocketMQ transactions. An *end* is a commit or a rollback. A
+/// message is *open* until its end, or *parked* if `HalfMessageChecker` has given up on it. Requests run in the order
+/// of their arrival.
 ///
 /// An end takes its message out of `InternalQueue.ready` at once, so a second end at this leader finds nothing. The
 /// entry that stores the message also settles it, so a second end at a later leader finds nothing either.
@@ -31,8 +33,9 @@ package final class HalfMessageStore {
     private var counted = OffsetRanges()
     /// Whether a request may be able to go on.
     var isDue = false
-    /// Open messages whose last check does not count, by offset, each with the node that got the check. The check has
-    /// reached no producer, or the commit was refused.
+    /// Open messages whose last check does not count towards `maximumChecks`, by offset, each with the node that got
+    /// the check. Either the check has reached no producer, or the producer's commit was refused for lack of disk
+    /// space.
     var undelivered: [Int64: UInt32] = [:]
 
     init(context: QueueContext, log: QueueLog, mover: PendingMover) {
@@ -125,7 +128,8 @@ package final class HalfMessageStore {
         for owner in owners { context.quotas.add(1, of: .halfMessages, for: owner) }
     }
 
-    /// Makes a message count if it is open, and not otherwise. Call it after each read or change of a message.
+    /// Adds an open message to its owner's quota usage, or removes one that is no longer open. Call it after each read
+    /// or change of a message.
     func recount(_ message: PendingMessage, of queue: InternalQueue) {
         let offset = message.record.offset
         if !queue.ready.contains(offset) { meter.onEnded(message, of: queue) }

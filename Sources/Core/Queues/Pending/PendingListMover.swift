@@ -79,7 +79,8 @@ final class PendingListMover {
 
     // MARK: Leaving
 
-    /// Lets the list of a queue try again. Call it after each visit of the queue: all that makes room causes one.
+    /// Lets the list of a queue try again. Call it each time the queue has been served: anything that makes room in a
+    /// queue also causes it to be served.
     func wakeList(of queue: LeaderQueue) {
         guard let list = registry.pendingList(of: queue), !list.messages.ready.isEmpty else { return }
         scheduler.markDue(list)

@@ -86,7 +86,6 @@ final class MessageRouter {
         return bytes > limit ? .tooCostlyToKeep(bytes: bytes, limit: limit) : nil
     }
 
-    /// Decodes the properties for an exchange that needs them; nil for invalid ones, which no gateway accepts.
     /// Encodes the `MessageHistory` that is needed if the message becomes a dead letter. Returns nil if none is needed.
     private func history(
         of given: RoutableMessage, by publisher: (any Publisher)?, host: ByteString, for targets: [QueueID]

@@ -43,7 +43,7 @@ final class MessageWriter {
         more.bytes = more.bytes + Int64(bytes)
         more.bytes += queue.unmeasured?.bytes ?? 0
         if registry.sessions.withholds(queue), case let held = queue.messages.inheritedCount, held > 0 {
-            // Clients may hold these messages, and then they do not count.
+            // Sessions of the previous leader may still claim these messages as unacked, so do not count them.
             more = more - MessageVolume(count: held, bytes: queue.messages.measured.bytes)
         }
         // Dead letters that are stuck in the backlog count, too. Otherwise the limit would not bound the queue's size.
@@ -51,7 +51,8 @@ final class MessageWriter {
         if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
             stuck = MessageVolume(count: backlog.count, bytes: backlog.bytes)
         }
-        // Those in pending lists stop only new messages. Otherwise two queues could wait for each other for ever.
+        // Dead letters that wait in the pending lists of other queues count only against new messages. Otherwise two
+        // full queues that dead-letter to each other could block each other for ever.
         if !isFromList, !queue.pendingList.deadLetters.isEmpty, case let listed = registry.pendingDeadLetters(of: queue)
         {
             stuck = MessageVolume(count: stuck.count + listed.count, bytes: stuck.bytes + listed.bytes)
@@ -139,8 +140,8 @@ final class MessageWriter {
 
     // MARK: Moving
 
-    /// Stores the copies of a message in queues, and settles the original in the same log entry. `reason` is nil if a
-    /// dead letter is moved back to its source queue (a redrive).
+    /// Stores the copies of a message in queues, and settles the original in the same log entry. `reason` is nil for a
+    /// redrive, and for a move from a pending list into its queue.
     func move(_ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, _ reason: DeadLetterReason?)
     {
         log.ensureCapacity(for: publication.byteCount)

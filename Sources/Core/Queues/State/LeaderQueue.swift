@@ -54,6 +54,7 @@ final class LeaderQueue {
     var timing: QueueTiming
     /// Value of `messages.end` when the limits were paused after a failover; nil if they apply.
     var pausedAtOffset: Int64?
+    /// Ready messages that do not count towards the length limit, because the broker has held them back.
     var surplus = Surplus()
     /// End of the messages from earlier leaders, and the version of the policies at the election. Nil once the messages
     /// over the length limit have become a surplus.
@@ -67,9 +68,11 @@ final class LeaderQueue {
     /// `lastAt` is the time of the last use, for `x-expires`. The queue is not deleted automatically before
     /// `keptUntil`.
     var usage: (lastAt: Instant, keptUntil: Instant)
-    /// Time of the last declaration, or of the queue's loading; and of the next look for a consumer that is alive.
+    /// `at` is the time of the last declaration, or of the queue's loading. `checkAt` is when `QueueLifecycle` next
+    /// checks whether a consumer has been heard from since.
     var declared: (at: Instant, checkAt: Instant)
-    /// Last sign of life of the absent session that has left the queue; nil if its client was present until its end.
+    /// When the client whose departure left the queue unused was last heard from, if its session ended while it was
+    /// unreachable. Nil if the client was reachable until it left.
     var absentSince: Instant?
 
     var cache = ReadCache()
@@ -133,8 +136,9 @@ final class LeaderQueue {
     /// Number of messages that wait to become dead letters.
     var pendingDeadLetters: Int64 { backlogs.reduce(0) { $0 + $1.count } }
 
-    /// Whether a client can get a message now. Each message that is neither ready nor settled can become a gap, so a
-    /// queue whose gaps have no room allows only a few.
+    /// Whether a client can get a message now. An unsettled message between settled ones splits their range, which
+    /// takes memory. So while the `queueGaps` quota is used up, deliveries stop at 64 messages that are unacked or wait
+    /// to become dead letters.
     var hasDeliverable: Bool {
         !messages.ready.isEmpty && !(messages.mustCloseGaps && Int64(unacked.count) + pendingDeadLetters >= 64)
     }

@@ -10,7 +10,7 @@ final class QueueLifecycle {
     private static let drainTimeout = Duration.seconds(60)
     /// Interval at which a queue checks whether its expiry is still suspended after a restore.
     private static let holdCheckInterval = Duration.seconds(2)
-    /// Time for which a node's last sign of life may be on its way after its death.
+    /// Time for which a message from a node may still arrive after that node has died.
     private static let transitTime = Duration.milliseconds(250)
 
     private let context: QueueContext
@@ -56,8 +56,8 @@ final class QueueLifecycle {
                     && deletionRefusal(for: queue) == nil)
     }
 
-    /// Error if the queue's owner has deleted too many topics. A deletion is never refused, so a declaration needs the
-    /// room for it. An exclusive queue leaves no name behind, and needs none.
+    /// Error if the owner's quota of deleted topics is used up. Deleted names are remembered, and a deletion is never
+    /// refused, so the quota is checked at the declaration. Exclusive queues leave no name behind, and are exempt.
     func deletionRefusal(for queue: QueueDeclaration) -> BrokerError? {
         context.quotas.refusal(1, of: .deletedTopics, for: Principal(declaredBy: queue.owner))
     }
@@ -185,7 +185,8 @@ final class QueueLifecycle {
         return true
     }
 
-    /// Takes `onRedeclared` back once a consumer has proved to be alive after the declaration.
+    /// Clears the flag that `onRedeclared` has set, once a consumer has been heard from after the declaration. That
+    /// consumer was alive then, so the queue is again auto-deleted with its last consumer.
     private func awaitSignOfLife(in queue: LeaderQueue) {
         guard queue.marks.contains(.isRedeclared) else { return }
         if context.now >= queue.declared.checkAt {

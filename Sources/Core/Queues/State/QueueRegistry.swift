@@ -150,7 +150,8 @@ final class QueueRegistry {
         pendingList(of: queue).map { $0.messages.ready.count + $0.uncommitted.count } ?? 0
     }
 
-    /// Most dead letters of a queue that wait in one list. Those of earlier leaders are not known.
+    /// Largest count and size of this queue's dead letters in any one pending list. Dead letters that earlier leaders
+    /// have put there are not counted.
     func pendingDeadLetters(of queue: LeaderQueue) -> MessageVolume {
         var most = MessageVolume()
         context.charge(queue.pendingList.deadLetters.count)

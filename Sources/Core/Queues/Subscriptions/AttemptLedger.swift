@@ -2,7 +2,9 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Changes the attempts of subscriptions, in the leader's view and in the log. It also finds those that are due.
+/// Changes the attempts of subscriptions, in the leader's view and in the log, and finds those that are due. An
+/// `Attempt` is the delivery state of a range of unsettled messages: delivery count, due time, phase, and the *token*
+/// of the request or session that holds them.
 final class AttemptLedger {
     /// Messages of one partition that have the same token.
     struct Holding {
@@ -48,8 +50,9 @@ final class AttemptLedger {
         milliseconds > 0 ? clock + min(milliseconds, SubscriptionSettings.maximumInvisibleTime) : 0
     }
 
-    /// Time until an attempt of an earlier leader is due, in milliseconds. One wrong clock cannot shorten it. If the
-    /// clocks disagree by hours, the wait at most begins again.
+    /// Time until an attempt of an earlier leader is due, in milliseconds. It uses the time that a majority of the
+    /// clocks has reached, so one fast clock cannot shorten it. It is capped at the original wait: a message that was
+    /// hidden for 30 seconds waits at most another 30, even if the clocks disagree by hours.
     private func remainingWait(of stored: Attempt) -> Int64 {
         let agreed = context.agreedMilliseconds
         let whole = Duration.seconds(stored.waitSeconds).wholeMilliseconds
@@ -159,8 +162,9 @@ final class AttemptLedger {
         forget(offsets, in: partition)
     }
 
-    /// Follows a committed offset that the replicated state has. The settling is logged all the same, because steps
-    /// that were under way may have brought the attempts back.
+    /// Settles the messages below an offset that the group has committed, except redriven ones. The replicated state
+    /// has the commit already. The settling is logged anyway, because entries that were in flight during the commit may
+    /// have added these attempts again.
     func follow(commit offset: Int64, in partition: SubscribedPartition) {
         guard offset > partition.committed else { return }
         let passed = min(max(partition.committed, partition.redrivenEnd), offset)..<offset
@@ -197,7 +201,8 @@ final class AttemptLedger {
         return parts.count < Self.rangesPerStep
     }
 
-    /// Makes some of the messages dead for which retention waits. The partition is served again if there were any.
+    /// Marks the next messages in `partition.expiring` for dead-lettering, so that retention can delete their records.
+    /// The partition is served again if there were any.
     func giveUpExpiring(in partition: SubscribedPartition) {
         for var attempt in partition.attempts.parts(in: partition.expiring, limit: Self.rangesPerStep) {
             if attempt.phase == .locked { attempt.token = 0 }
@@ -207,7 +212,8 @@ final class AttemptLedger {
         }
     }
 
-    /// Makes some of the messages dead that may come from a redrive. Those of a redrive under way are left out.
+    /// Marks the first unsettled messages below `redrivenEnd` for dead-lettering, because a redrive may have deleted
+    /// their dead letters. Messages whose redrive is not applied yet are skipped.
     func giveUpRedriven(in partition: SubscribedPartition) {
         for var attempt in partition.attempts.parts(in: 0..<partition.redrivenEnd, limit: Self.rangesPerStep)
         where attempt.phase != .dead && attempt.phase != .moving && !attempt.awaitsRedrive {

@@ -15,7 +15,8 @@ final class LeaderSubscription {
     let holdsRetries: Bool
     /// Value of `Subscription.lastCommit` that the partitions have followed.
     var lastCommit: UInt64
-    /// Time before which no take changes the kind again. Both kinds of consumers may run at once.
+    /// Earliest time at which a take may change `kind` again. This limits the changes when Kafka and RocketMQ consumers
+    /// use the subscription at the same time.
     var nextActivation = Instant.zero
     /// Quota usage of the subscription's owner, who is charged for its unsettled messages.
     let quotaUsage: QuotaUsage
@@ -24,13 +25,13 @@ final class LeaderSubscription {
     var partitions: [UInt32: SubscribedPartition] = [:]
     /// Reservations for those of `partitions` whose positions are not in the replicated state yet.
     var newPositions: [(partition: UInt32, reservation: Reservation)] = []
-    /// Whether a partition that the topic has got later waits for room in `Resource.subscribedPartitions`.
+    /// Whether a partition that was added to the topic later waits for room in `Resource.subscribedPartitions`.
     var lacksPositions = false
     /// Number of messages in the phase `stored`. Takes wait until it is 0, because they must find their tokens.
     var storedCount = 0
     /// Partitions that may have messages to deliver, in the order of their turns.
     var candidates = Deque<SubscribedPartition>()
-    /// Takes that have just arrived, and may repeat an earlier take.
+    /// Takes (consumers' requests for messages) that have just arrived. Each may be a retry of an earlier take.
     var arrivals = Deque<Waiter>()
     /// Takes that wait for a candidate, oldest first. The lists of takes may also have some that have ended.
     var waiters = Deque<Waiter>()
@@ -88,8 +89,10 @@ final class SubscribedPartition {
     let key: PartitionKey
     /// Number that no other partition has in this term.
     let number: UInt64
+    /// First offset that was never delivered.
     var next: Int64
     var attempts: AttemptTable
+    /// Offset after the last message that a redrive has returned from the dead letters.
     var redrivenEnd: Int64
     var committed: Int64
     /// Offsets for which retention waits. Their unsettled messages must become dead letters.

@@ -5,9 +5,10 @@ import HoldfastNode
 extension SubscriptionManager {
     // MARK: Consumers
 
-    /// Applies a consumer's word to the messages of `receipts`. `milliseconds` is the time until the next delivery, for
-    /// `release` and `renew`. The reply tells for each receipt whether it was valid. Accepting or rejecting a settled
-    /// message succeeds, so the call can be repeated. Receipts of the group's retries are valid with any topic.
+    /// Accepts, releases, rejects or renews the messages of `receipts`. `milliseconds` is the time until the next
+    /// delivery, for `release` and `renew`. The reply tells for each receipt whether it was valid. Accepting or
+    /// rejecting a settled message succeeds, so the call can be repeated. Receipts of the group's retries are valid
+    /// with any topic.
     package func settle(
         _ receipts: [TakeReceipt], group: ByteString, topic: UInt32, _ type: AckType, milliseconds: Int64,
         by user: Principal, _ reply: @escaping SubscriptionReply<[Bool]>
@@ -83,8 +84,9 @@ extension SubscriptionManager {
         partition.noteRejection(of: attempt.offsets, by: user)
     }
 
-    /// Applies a session's words to records that it has locked: all, or none if it does not hold all. Returns whether
-    /// it has done so. The ranges must ascend. The client may learn of success only after `QueueManager.whenStored`.
+    /// Applies a session's acknowledgements to the records that it has locked. If it does not hold all of them, this
+    /// changes nothing and returns false. The ranges must ascend. The client may learn of success only after
+    /// `QueueManager.whenStored`.
     package func acknowledge(
         _ ranges: [(offsets: Range<Int64>, type: AckType)], group: ByteString, at key: PartitionKey,
         token: UInt64, by user: Principal
@@ -174,7 +176,8 @@ extension SubscriptionManager {
     func redeliver(_ offsets: [Int64], in partition: SubscribedPartition) {
         redriven[partition.key.topic, default: []].insert(partition.owner.id)
         for offset in offsets where offset < partition.next {
-            // A delivery in the same entry would replace the count 0, by which the log shows the redrive.
+            // The log recognizes a redrive by the count 0, which a delivery in the same entry would overwrite. So hide
+            // the message until the entry is stored.
             var attempt = Attempt(offset..<offset + 1, count: 0, due: ledger.dueTime(after: 500))
             attempt.phase = .invisible
             partition.redrivenEnd = max(partition.redrivenEnd, offset + 1)

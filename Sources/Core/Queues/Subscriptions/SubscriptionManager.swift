@@ -5,8 +5,8 @@ import HoldfastRecords
 
 /// Runs all subscriptions while this node leads. It checks no permissions, and only the rate quota for dead letters.
 ///
-/// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
-/// `Handbook/Internals/Subscriptions.md` explains the design.
+/// A *take* is a consumer's request for messages. Each reply waits for its log entry or for a read barrier, except the
+/// reply to a take that gets no messages. `Handbook/Internals/Subscriptions.md` explains the design.
 package final class SubscriptionManager {
     private static let sweepInterval = Duration.milliseconds(100)
     /// Number of subscriptions and partitions that one call of `sweep` visits.
@@ -126,7 +126,8 @@ package final class SubscriptionManager {
         return true
     }
 
-    /// Brings the changes that other entries than steps have made into the leader's view.
+    /// Updates the leader's view with changes that do not come from its own `SubscriptionStep`s: the subscription's
+    /// kind, its settings, and the group's committed offsets.
     func refresh(_ owner: LeaderSubscription, _ stored: Subscription) {
         owner.kind = stored.kind
         owner.refreshSettings(context.broker)

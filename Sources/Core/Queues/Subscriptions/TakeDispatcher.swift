@@ -3,7 +3,8 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Gives messages to pending takes. An answer leaves only after the entry with its deliveries is committed.
+/// Gives messages to pending *takes*, the consumers' requests for messages. A response is sent only after the entry
+/// with its deliveries is committed.
 final class TakeDispatcher {
     /// State of a partition after it has served a take.
     private enum Supply {
@@ -135,8 +136,8 @@ final class TakeDispatcher {
         }
     }
 
-    /// Gives a take the messages that its token already has, without counting a delivery. So a lost answer hides
-    /// nothing. Returns false if the take must wait.
+    /// Gives a retried take the messages that its token already holds, without counting another delivery. Otherwise a
+    /// lost response would hide them for their whole invisible time. Returns false if the take must wait.
     private func repeatDeliveries(to take: PendingTake, of owner: LeaderSubscription) -> Bool {
         guard let time = take.request.invisibleTime else { return true }
         if take.resends == nil {
@@ -196,7 +197,8 @@ final class TakeDispatcher {
             isMatched = true
             guard giveTurn(to: partition, for: take) else { return false }
             if take.room == 0 || !agenda.mayContinue { break }
-            // Java handles an ordered answer in series, so a failing message would stop the other partitions in it.
+            // The Java client processes an ordered response one message at a time. Use only one partition per response,
+            // so that a failing message does not block other partitions.
             if owner.settings.isOrdered || take.request.isOrdered, !take.isEmpty { break }
         }
         return isMatched
@@ -262,7 +264,8 @@ final class TakeDispatcher {
         }
         guard let batch = cache.batch(at: offset, for: partition) else { return false }
         let position = isVisible(batch, in: partition) ? batch.position(from: offset) : batch.count
-        // From half the limit on, a message goes alone, so that it does not take its neighbours to the dead letters.
+        // From half the delivery limit on, a message is delivered alone. Otherwise a poison message would use up the
+        // deliveries of the other messages in its response, and they would become dead letters, too.
         let isAlone = 2 * Int(old.count) >= limit
         if batch.offset(at: position) > offset {
             ledger.settle(old.offsets.clamped(to: offset..<batch.offset(at: position)), in: partition)

@@ -5,13 +5,14 @@ import HoldfastRaft
 
 /// Compares this node's state with the states of the other members. It writes no log entries.
 ///
-/// Nodes choose the same entries for their samples without a message. Under load, they take the first entry of each
-/// period of the log's clock. They also take the first entry of each term, so that a new leader is checked at once.
-/// When idle, they take the last applied entry. Each node sends its samples to all members and judges by itself, so a
-/// new leader already knows the result.
+/// A *sample* is a digest of the state after one log entry. Nodes choose the same entries without coordination. Under
+/// load, they take the first entry whose timestamp falls into a new `period`, for example every 2 seconds. They also
+/// take the first entry of each term, so that a new leader is checked at once. When idle, they take the last applied
+/// entry. Each node sends its samples to all members and compares them itself, so a new leader already knows the
+/// result.
 package final class StateComparison {
-    /// Bytes of state that a node hashes for each millisecond of its period, at most. A large state is sampled rarely:
-    /// the next entry copies the tables that it changes, as it does while a snapshot is written.
+    /// Maximum average rate of hashing: a state of 1 MB gets a period of about a minute. Large states are sampled
+    /// rarely because the state is copy-on-write: while it is being hashed, an entry that changes a table must copy it.
     private static let bytesPerMillisecond = 16
 
     package private(set) var difference = StateDifference()
@@ -93,7 +94,7 @@ package final class StateComparison {
         let point = StateSample.Point(index: machine.appliedIndex, format: state.digestFormat)
         let time = context.clock.now
         isHashing = true
-        // The thread for long jobs does this work, because consumers wait for the thread for computations.
+        // Use `run` and not `compute`: consumers wait for the jobs of `compute`, and hashing would delay them.
         storage.run({ _ in state.measuredDigest() }, as: .comparison) { [unowned self] result in
             isHashing = false
             guard let checksum = result.value else { return }

@@ -43,9 +43,9 @@ package final class ClusterClock {
     /// Whether a majority of the voters has told its time since this node's start. Always true for a `RaftLeader`.
     package var isKnown: Bool { offsets != nil }
 
-    /// Range that contains the true time. It is this node's clock alone if the majority confirms that clock, and until
-    /// `isKnown`. It is wide only if no majority has agreed since this node's start. The upper bound is the safe
-    /// beginning of a lifetime or a delay.
+    /// Range that contains the true time. It is just this node's clock reading if the majority confirms that clock, or
+    /// while `isKnown` is false. It is wide only if no majority has agreed since this node's start. Count a time to
+    /// live or a delay from the upper bound, so that it never ends early.
     package var plausibleMilliseconds: ClosedRange<Int64> {
         let own = context.clock.wallMilliseconds
         let now = context.clock.inputTime
@@ -117,13 +117,14 @@ package final class ClusterClock {
         let known = voters.compactMap { $0 == context.node.rawValue ? own : peers.offsets(of: NodeID($0), now: now) }
         let needed = Quorum.size(voters: voters.count)
         guard known.count >= needed else { return }
-        // Each majority has a right clock. So the true time is not before a time that a majority has reached, and not
-        // after a time that a majority has not passed.
+        // Every majority includes a correct clock. So the true time is not before a time that a majority has reached,
+        // and not after a time that a majority has not passed.
         let reached = known.map(\.lowerBound).sorted(by: >)
         let allowed = reached[needed - 1]...known.map(\.upperBound).sorted()[needed - 1]
         let range = offsets?.clamped(to: allowed) ?? allowed
-        // A clock that is behind the log is one of the wrong ones, so fewer of the other clocks can be wrong. This only
-        // narrows the range: the log itself is ahead if a majority was once wrong.
+        // A clock that is more than `tolerance` behind the log's newest timestamp counts as wrong. With three voters
+        // and one such clock, the other two must be correct, so the later of them gives the lower bound. This only
+        // narrows the range and never moves it, because the log's timestamps are ahead if a majority was once wrong.
         let logged = Duration.milliseconds(machine.clock - Self.tolerance.wholeMilliseconds) - now.sinceStart
         let required = needed - known.count { $0.upperBound < logged }
         let earliest = required > 0 ? max(range.lowerBound, reached[required - 1]) : range.lowerBound

@@ -4,7 +4,8 @@ import HoldfastRaft
 /// Free space on a node's disk, and whether that is too little.
 package struct SpaceReport: Equatable, Sendable {
     package let space: DiskSpace
-    /// Size of the obsolete segments that stay for the bucket, in bytes. The node deletes them before its disk is low.
+    /// Size in bytes of the obsolete segments that are kept only until the continuous backup has uploaded them to its
+    /// bucket. The node deletes them before its disk is low.
     package var bytesForBucket: UInt64 = 0
     /// Whether the free space is below the node's own watermark (`DiskSpaceMonitor.watermark`).
     package let isLow: Bool
@@ -93,13 +94,14 @@ struct DiskCapacity {
     }
 
     /// Used bytes of this node's disk, and free bytes above the watermark; nil before the first reading. Segments that
-    /// stay for the bucket count as free, so that its outage shrinks no disk quota.
+    /// wait for their upload count as free, so that an outage of the bucket does not shrink the users' disk quotas.
     func usableSpace(_ raft: borrowing Raft) -> (used: UInt64, free: UInt64)? {
         guard let own, let free = freeBytes(raft, measure: { $0.freeWithoutBucket }) else { return nil }
         return (own.space.total - min(own.space.total, own.freeWithoutBucket), free - min(free, minimumFreeBytes))
     }
 
-    /// Free bytes, with the reserve; nil before the first reading. A leader has no more than a majority of the voters.
+    /// Free bytes, including those below the watermark; nil before the first reading. On a leader, the result is capped
+    /// at what a majority of the voters has: with 9 GB free here, and 5 GB and 2 GB on the followers, it is 5 GB.
     func freeBytes(_ raft: borrowing Raft, measure: (SpaceReport) -> UInt64 = { $0.space.free }) -> UInt64? {
         guard var free = own.map(measure) else { return nil }
         if raft.role == .leader {

@@ -5,6 +5,11 @@ import HoldfastRaft
 
 /// Refuses records before a disk is full, because a full disk would stop the node. Other commands are still accepted:
 /// they are small, and may free space. Acknowledged records are never deleted to free space.
+///
+/// There are two limits on free space. Below `watermark`, the disk is *low* and records are refused. The space from
+/// there down to `criticalThresholdBytes` is the *reserve*, for work that leads to free space. Such work includes
+/// *rewrites*: compactions, and *moves*, which copy the live records of old segments to the end of the log so that
+/// these segments can be deleted. A *spare file* is a preallocated file for the next segment.
 package final class DiskSpaceMonitor {
     private static let transferBackoff = Duration.seconds(2)
 
@@ -14,7 +19,7 @@ package final class DiskSpaceMonitor {
     package var promisedBytes = 0
     /// Value of `roomForRewrites` that a pending move or compaction needs; 0 if none waits.
     package var wantedRoom: Int64 = 0
-    /// Size of the obsolete segments that stay for the bucket, in bytes.
+    /// See `SpaceReport.bytesForBucket`.
     package internal(set) var bytesForBucket: UInt64 = 0
     /// Value of `bytesForBucket` at the last reading.
     private var earlierBytesForBucket: UInt64 = 0
@@ -143,8 +148,8 @@ package final class DiskSpaceMonitor {
         return left >= context.settings.log.segmentBytes + snapshotBytes
     }
 
-    /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
-    /// space for the leader's snapshot, which lets it delete the segments that the leader has deleted.
+    /// Whether this follower's disk can take `entries`. If a majority can commit without this node, it also keeps space
+    /// free for a snapshot from the leader. With that snapshot, it can delete the segments that the leader has deleted.
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
         let unmeasured = unmeasuredBytes(after: appender)
@@ -217,7 +222,8 @@ package final class DiskSpaceMonitor {
         }
         storage.lookUp(reading) { [unowned self] result in
             storage.record(result.failure, of: .freeSpace)
-            // Failed readings count, too. Otherwise they would stop a follower that has space.
+            // Update this even if the reading has failed. Otherwise `unmeasuredBytes` would keep growing, and a
+            // follower that has space would refuse entries.
             measuredBytes = bytes
             switch result {
             case .success(let found):
@@ -231,7 +237,8 @@ package final class DiskSpaceMonitor {
 
     private func spaceRead(_ space: DiskSpace) {
         capacity.minimumFreeBytes = watermark
-        // Segments count for one more reading, because their deletion takes time.
+        // Deleting a segment takes time, so this reading may still include segments that were released since the last
+        // one. Use the larger of the two values.
         capacity.bytesForBucket = max(bytesForBucket, earlierBytesForBucket)
         earlierBytesForBucket = bytesForBucket
         if let event = capacity.onRead(space) {

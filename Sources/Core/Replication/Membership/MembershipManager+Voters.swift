@@ -5,8 +5,7 @@ import HoldfastRaft
 /// Replication of the voters' status. The leader sends its view to all members, so that every node reports the same
 /// status to clients.
 extension MembershipManager {
-    /// Interval at which the leader resends an unchanged status report, in milliseconds, in case a broken link has lost
-    /// it.
+    /// Interval at which the leader resends an unchanged status report, in case a broken link has lost it.
     private static let voterReportInterval = Duration.milliseconds(500)
 
     /// The leader's view of the voters; nil if this node knows no leader.

@@ -13,8 +13,9 @@ package enum ChangeOutcome: Equatable, Sendable {
 
 /// Reports the cluster's members to clients and operators, and proposes membership changes.
 package final class MembershipManager {
-    /// A change of the voters that waits until the new voters have stored a no-op entry, the probe. A node that has
-    /// hung only just now, or whose disk hangs beside an idle log, still counts as caught up. Only the probe shows it.
+    /// A change of the voters that waits until the new voters have stored a test entry, the *probe*, usually a no-op.
+    /// `Raft.hasCaughtUp` is not enough: it is still true for a node that froze a moment ago, or whose disk hangs while
+    /// nothing is being written.
     private struct ProbedChange {
         let change: MembershipChange
         let probe: LogIndex
@@ -54,8 +55,8 @@ package final class MembershipManager {
     /// Voters of `announcedConfiguration`, in order of their ids.
     package var announcedVoters: [NodeID] { announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
 
-    /// Addresses and rack of `member`: from the log, or from its `Hello` if the log has none yet or this node has
-    /// moved.
+    /// Addresses and rack of `member`, from the log. Uses the member's `Hello` instead if the log has none yet, or if
+    /// this node's own address has changed (see `PeerIdentities.hasMoved`).
     package func advertisement(of member: NodeID) -> Advertisement {
         if member == context.node { return consensus.members.peerIdentities.own.advertisement }
         let logged = announcedConfiguration.record(of: member.rawValue).advertisement
@@ -83,8 +84,9 @@ package final class MembershipManager {
 
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level. If
     /// `leader` is nil, the change is refused with Raft's reason.
-    /// With `isReplacement`, a node has requested the change itself: a removed voter leaves a vacancy, and a standby
-    /// remains one.
+    /// `isReplacement` means that a node has requested the change itself, to rejoin with a new disk. A voter that is
+    /// removed this way still counts in `configuredVoterCount`, and a standby (a learner that only an operator may
+    /// promote) stays a standby.
     package func change(
         _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, isReplacement: Bool = false,
         by leader: RaftLeader?,

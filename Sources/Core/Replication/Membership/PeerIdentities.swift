@@ -62,8 +62,9 @@ struct PeerIdentities {
     /// Ids of the peers that have sent a `Hello`, ascending.
     var peers: [MemberID] { hellos.keys.sorted() }
 
-    /// Whether `configuration` has another client address for this node. It may then be a drill on copied volumes,
-    /// and the logged addresses of the other members would lead its clients to the original cluster.
+    /// Whether `configuration` has another client address for this node than the node has now. The node may then be
+    /// part of a disaster recovery test on copied volumes. The other members' addresses in the log would send its
+    /// clients to the original cluster.
     func hasMoved(since configuration: GroupConfiguration, self node: MemberID) -> Bool {
         let record = configuration.record(of: node)
         return record.incarnation == own.incarnation
@@ -72,8 +73,8 @@ struct PeerIdentities {
             }
     }
 
-    /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes. A leader that
-    /// has moved drops the addresses of the members that it has not met.
+    /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes. If this node
+    /// `hasMoved`, the addresses of members that have sent no `Hello` are dropped.
     func completing(_ configuration: GroupConfiguration, self node: MemberID) -> [MemberRecord]? {
         let members = configuration.membership.voters + configuration.membership.learners
         let records = members.map { member in

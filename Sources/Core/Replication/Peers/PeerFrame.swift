@@ -57,7 +57,8 @@ enum PeerFrame {
         }
     }
 
-    /// Whether the frame passes between nodes of different generations.
+    /// Whether the frame is accepted from a node of another `Generation`, such as one that was left out when an
+    /// operator accepted a loss of entries.
     var crossesGenerations: Bool {
         switch self {
         case .hello, .report: true

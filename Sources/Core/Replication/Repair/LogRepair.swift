@@ -136,9 +136,11 @@ final class LogRepair {
         if let place = storage.log.location(of: range) { recheck(place) }
     }
 
-    /// Cuts damaged entries that keep the cluster without a leader: this node can neither campaign nor vote for a
-    /// shorter log. Another node must have all that is known to be committed. Intact entries after the damaged `range`
-    /// are cut only if the recovery quorum cannot repair it, and none of them is known to be committed.
+    /// Truncates the log before damaged entries that keep the cluster without a leader: with them, this node can
+    /// neither campaign nor vote for a shorter log. Returns true if it truncates, which restarts the process. Another
+    /// node must have every entry that is known to be committed. Intact entries after the damaged `range` are removed
+    /// only if no member of `Raft.recoveryQuorum` can repair the range, and none of these entries is known to be
+    /// committed.
     private func cutUnrepairableTail(from range: DamagedRange) -> Bool {
         let asked = consensus.otherMembers.filter { consensus.raft.recoveryQuorum.contains($0.rawValue) }
         let isLost = asked.allSatisfy { repair.reply(of: $0)?.neverSupplies(range.first) == true }
@@ -167,7 +169,8 @@ final class LogRepair {
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
     /// known, because their list was in a damaged snapshot, the node waits instead.
     private func checkLoss(of range: DamagedRange) {
-        // An old copy may not know all members. The loss of a tail is for the operator to accept.
+        // A node that runs from an old copy of its data may not know all members. If the damage is at the end of the
+        // log, the node keeps running, so that the operator can accept the loss.
         if consensus.raft.trust == .oldCopy || !consensus.raft.laterMembers.isEmpty || damagedTail != nil { return }
         guard consensus.raft.membership.voters.contains(context.node.rawValue) else { return }
         let replies = consensus.otherMembers.map { repair.reply(of: $0) }

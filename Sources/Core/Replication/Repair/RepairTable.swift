@@ -16,8 +16,8 @@ struct DamageState {
     var copies: Copies
     /// Last entry of the damaged segment; nil unless the segment is completely applied and no partition needs it.
     var obsoleteSegmentEnd: UInt64?
-    /// Entry after which a peer's log begins, if this log can begin there, too, and so drop the damage. Nil if this
-    /// node's state does not free that entry yet, or if the damage extends beyond that entry.
+    /// Entry after which a peer's log begins, if this log can begin there, too, and so drop the damage. Nil if that
+    /// entry is not applied and obsolete here yet, or if the damage extends beyond it.
     var sharedBase: LogPoint?
     /// The entry after which this log could begin, to leave out the damage. Nil unless this node has applied that
     /// entry, and no partition needs records from it or from earlier entries.
@@ -67,7 +67,7 @@ enum FetchedSnapshotDecision: Equatable {
     /// Do not use the snapshot. Another one is fetched later.
     case ignore
     /// Delete this log, and begin a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote is marked.
+    /// acknowledged. Until the leader has sent them again, its votes say so (see `Raft+Rejoin.swift`).
     case resetLog
 }
 

@@ -17,8 +17,9 @@ package final class LogAppender {
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     private var needsSync = false
 
-    /// Whether a leader must wait for its disk: for a flush, or for the file of the next segment. Only a whole segment
-    /// can be freed, so a huge one could not be emptied on a low disk.
+    /// Whether a leader must wait for its disk: for a flush, or for the file of the next segment. Without that file,
+    /// the active segment keeps growing. A segment can be deleted only after all its live records are copied elsewhere,
+    /// and a nearly full disk would have no room to do that for a huge one.
     package var isCongested: Bool {
         unflushedBytes > context.settings.maximumUnflushedBytes || storage.log.awaitsSpareFile
     }

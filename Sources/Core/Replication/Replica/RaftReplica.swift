@@ -201,7 +201,8 @@ package final class RaftReplica {
 
     private func freeSpace() {
         snapshots.freeSpace()
-        // A move is useful only if a snapshot fits after it. Without a move, the spare file stays as a reserve.
+        // Moving live records out of old segments frees space only if a snapshot fits on the disk afterwards, so give
+        // up the spare (preallocated) segment file for that. If there is nothing to move, keep the file.
         let mayMove = owner?.reclaimableBytes ?? 0 >= context.settings.log.segmentBytes || diskSpace.wantedRoom > 0
         if mayMove, diskSpace.lacksSpaceForSnapshot { snapshots.removeSpareFile() }
         guard let leader = consensus.leaderID, let report = diskSpace.lastReport(of: leader) else { return }
@@ -229,7 +230,8 @@ package final class RaftReplica {
             && context.clock.now - lastLedAt > context.time(ofTicks: 6 * context.settings.raft.electionTicks)
     }
 
-    /// Goes on with the nodes that answer, despite `Raft.possibleLoss`.
+    /// Carries out the operator's decision to continue with the reachable nodes, although committed entries may be lost
+    /// (see `Raft.possibleLoss`).
     package func acceptLoss() {
         consensus.raft.acceptLoss()
         consensus.drain()
@@ -266,7 +268,8 @@ package final class RaftReplica {
     /// Writes to disk that the last entries of the log are durable; see `LogMaintenance.saveFlushedMark`.
     package func saveFlushedMark() { maintenance.saveFlushedMark() }
 
-    /// Rewrites deleted live files. Call this before the process exits, which closes their descriptors.
+    /// Restores open files that another program has deleted. Call this before the process exits: their contents are
+    /// lost once their descriptors are closed.
     package func rewriteMissingFiles() { storage.submit([.rewriteMissingFiles]) }
 
     /// Drops all waiters without notifying them. Called when a simulated process has exited.
@@ -359,7 +362,7 @@ package final class RaftReplica {
         consensus.drain()
     }
 
-    /// Prepares this node for its end. It no longer campaigns. If it leads, it tries one successor after another.
+    /// Prepares this node for shutdown. It no longer campaigns. If it leads, it tries one successor after another.
     package func beginStop() {
         isStopping = true
         reportConditions()

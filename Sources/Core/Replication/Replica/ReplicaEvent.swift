@@ -57,7 +57,7 @@ package enum ReplicaEvent {
     case oldCopy(knownBy: NodeID, isLate: Bool)
     /// This node, which runs from an old copy of its data, has learned the current term and rejoins the cluster.
     case termLearned(UInt64)
-    /// No leader can be elected without the risk of this loss.
+    /// The election waits for more nodes, because the reachable ones may lack committed entries.
     case awaitingNodes(PossibleLoss)
     /// This node has entered a generation, because an operator has accepted a loss, now or before the node joined.
     case generationEntered(Generation)
@@ -84,7 +84,7 @@ package struct ReplicaMetrics: Sendable {
     package var scrubbedEntries: UInt64 = 0
     package var rewrittenFiles: UInt64 = 0
     package var failedJobs: UInt64 = 0
-    /// Size of the segments that only followers or backups have kept from the last deletion, in bytes.
+    /// Size in bytes of the obsolete segments that the last deletion kept, because a follower or a backup needs them.
     package var heldBytes: UInt64 = 0
     package var snapshotsWritten: UInt64 = 0
     package var roleChanges: UInt64 = 0

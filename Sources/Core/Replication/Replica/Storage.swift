@@ -46,8 +46,8 @@ package final class Storage {
 
     // MARK: Health
 
-    /// Whether writes wait, and the disk has finished none for `RaftSettings.maximumLagTicks`. Beside an idle log, the
-    /// renewal of the boot epoch is the write that shows this.
+    /// Whether writes are pending, and the disk has finished none for `RaftSettings.maximumLagTicks`. This works even
+    /// if the log is idle, because `ReportExchange` periodically writes a new boot epoch.
     package var areWritesStalled: Bool {
         writes.stalledTicks(at: context.ticks) > context.settings.raft.maximumLagTicks
     }
@@ -151,7 +151,8 @@ package final class Storage {
 
     // MARK: Jobs
 
-    /// Runs a long blocking job on a background thread. Its segment may be deleted meanwhile, which is not reported.
+    /// Runs a long blocking job on a background thread. A failure is not reported if it only means that the job's
+    /// segment was deleted meanwhile.
     package func run<Value: Sendable>(
         _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, as kind: BackgroundJob,
         reportsFailure: Bool = true, then completed: @escaping (Result<Value, DiskError>) -> Void

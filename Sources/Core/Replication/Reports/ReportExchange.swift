@@ -3,8 +3,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Sends and receives Raft's reports, and keeps the boot epochs that reveal an old copy. It supplies facts and stores
-/// Raft's decisions; see "Old copies" in `Replication.md`.
+/// Exchanges `PeerReport`s with the other nodes, passes their evidence to Raft, and saves Raft's decisions to disk.
+///
+/// Reports reveal an *old copy*: a node that runs from an earlier copy of its data directory. Each node takes a new
+/// *boot epoch* when it starts and periodically afterwards, and its peers remember the newest one. If a peer remembers
+/// epoch 8 of this node, but the local data ends at epoch 5, the data is an old copy. See "Old copies" in
+/// `Replication.md`.
 final class ReportExchange {
     private static let reportInterval = Duration.seconds(1)
 
@@ -65,7 +69,8 @@ final class ReportExchange {
         {
             context.report(.followerLostEntries(peer, acknowledged: matched, last: log.last.index))
         }
-        // The original may still run, and would look like an old copy beside the epochs of its copy.
+        // Do not remember the boot epochs of an old copy. The node that it was copied from may still be running. That
+        // node lacks these epochs, and would then look like an old copy itself.
         let operations = log.trust == .oldCopy ? [] : storage.log.remember(report.bootEpochs, of: report.directory)
         if !operations.isEmpty { saveBootEpochs(operations) }
         let wasExcluded = consensus.isExcluded(peer)
@@ -137,8 +142,9 @@ final class ReportExchange {
 
     // MARK: Boot epochs
 
-    /// Lets a copy use the addresses in its log again, once `peers` names all members. Members that join later
-    /// cannot belong to the original cluster.
+    /// A node that runs from copied data ignores the peer addresses in its log, because they may belong to the original
+    /// cluster. This trusts them again once the node has rejoined and the setting `peers` names all members. Members
+    /// that join later cannot belong to the original cluster.
     private func trustAddressesIfUnused() {
         let unnamed = consensus.otherMembers.filter { !context.settings.peers.contains($0.rawValue) }
         guard !storage.log.isRejoining, unnamed.isEmpty else { return }

@@ -35,8 +35,9 @@ package final class LogHolds {
     ///
     /// A follower that lacks entries up to `damaged` holds nothing, because it cannot get them from this node.
     ///
-    /// With `forMoves`, the result says which segments are not worth emptying. Once a disk quota is nearly used up,
-    /// those of the bucket are worth it: they stay, but count as free space for the disk quotas.
+    /// With `forMoves`, the caller wants to know which segments are not worth emptying (moving their live records to
+    /// the end of the log), because a hold would keep them anyway. Once a disk quota is nearly used up, the continuous
+    /// backup's hold is left out: its segments stay on disk, but count as free space for the quotas when emptied.
     package func ranges(
         in segments: [(last: UInt64, bytes: UInt64)], withUnreachable: Bool, damaged: UInt64 = 0, forMoves: Bool = false
     ) -> [Range<UInt64>] {
@@ -63,10 +64,12 @@ package final class LogHolds {
         }
     }
 
-    /// The hold of the entries after the mark; nil without a bucket. Each node has it, because each may lead next.
+    /// The continuous backup's hold on the entries that it has not uploaded yet; nil without such a backup. Followers
+    /// keep these entries, too, because any of them may become leader.
     ///
-    /// The hold ends well before it could stop a producer. It leaves a tenth of its room, because live records may have
-    /// to move before anything is deleted. Two segments remain, so that a working upload gets no gaps on a small disk.
+    /// The hold ends well before it could block producers. Its limit is nine times the free space, so a tenth of the
+    /// space that it could use stays free: live records may have to be moved before anything can be deleted. When space
+    /// is tight, the limit is two segments, so that an upload that keeps up misses no entries even on a small disk.
     private func holdForBucket(damaged: UInt64) -> (start: UInt64, limit: UInt64)? {
         guard let mark = bucketMark() else { return nil }
         let segment = context.settings.log.segmentBytes

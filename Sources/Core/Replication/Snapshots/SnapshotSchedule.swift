@@ -56,7 +56,7 @@ struct SnapshotSchedule {
     /// that snapshot.
     mutating func expedite() { bytesSince = max(bytesSince, intervalBytes) }
 
-    /// Whether the last snapshot is long enough ago for its size: a second for each megabyte.
+    /// Whether enough time has passed since the last snapshot: about a second for each megabyte of its size.
     func isAffordable(at tick: Int) -> Bool {
         lastTick.map { UInt64((tick - $0) * tickMilliseconds) >= newestBytes / Self.demandRate } ?? true
     }

@@ -20,7 +20,8 @@ struct FetchedSnapshot {
 /// Sending and receiving snapshots (Raft paper, §7). The log is the only place where records are stored. So a follower
 /// needs the replicated state and also the log entries with records that are still kept.
 /// 1. The leader offers the position before its first log entry.
-/// 2. The follower fetches the leader's newest state snapshot. It frees that position, and may cover later entries.
+/// 2. The follower fetches the leader's newest state snapshot. That snapshot *frees* the offered position: its state
+///    refers to no entry up to there. It may also cover later entries.
 /// 3. The follower deletes its log, and begins a new one after the offered position.
 /// 4. The leader sends all entries after that position. The follower applies only those that the snapshot lacks.
 ///
@@ -35,7 +36,7 @@ final class SnapshotTransfers {
     private(set) var download: SnapshotDownload
     /// Progress of the snapshot that each peer has asked for last.
     private(set) var uploads: [NodeID: CopyProgress] = [:]
-    /// Peers whose last chunk may still wait for their link.
+    /// Peers whose last chunk may still be in the send queue of their link.
     private var readers: [NodeID] = []
     /// Earliest tick at which an offer is accepted, after a snapshot did not fit on the disk.
     private var nextOfferTick = 0
@@ -73,9 +74,10 @@ final class SnapshotTransfers {
 
     // MARK: Sending
 
-    /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`, and free it
-    /// if the state does; otherwise this node takes a new snapshot. For later chunks, the snapshot must end exactly at
-    /// `wanted`, so that all chunks come from one file. A node that has diverged does not spread its state.
+    /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`, and must not
+    /// need that entry if the current state no longer does; otherwise this node takes a new snapshot. For later chunks,
+    /// the snapshot must end exactly at `wanted`, so that all chunks come from one file. A node whose state has
+    /// diverged from the majority's sends no snapshot.
     func serve(_ wanted: UInt64, offset: UInt64, length: UInt32, to peer: NodeID) {
         if storage.log.hasDiverged { return sendNoSnapshot(to: peer) }
         guard let newest = storage.log.newestSnapshot, offset <= newest.fileSize,

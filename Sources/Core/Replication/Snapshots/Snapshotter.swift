@@ -3,8 +3,10 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Takes snapshots, and deletes the segments that a durable snapshot has freed. The applied state is not enough: the
-/// cluster may lose the entries that have freed a segment, and its records would then be live again.
+/// Takes snapshots, and deletes the segments that a durable snapshot *frees*: its state refers to no entry in them.
+///
+/// The state in memory is not enough to delete a segment. Say entry 900 deletes the topic whose records fill the first
+/// segment. If the cluster then loses entry 900, those records are live again.
 package final class Snapshotter {
     private static let lowSpaceBackoff = Duration.seconds(5)
 
@@ -180,7 +182,7 @@ package final class Snapshotter {
 
     /// Deletes the oldest segments if the newest snapshot frees them, and nobody holds them (`LogHolds`).
     /// - A follower that lacks entries up to `damaged` cannot get them from this node. It gets a snapshot instead.
-    /// - A leader's snapshot may be ahead of Raft's `appliedIndex`. Entries after that index stay.
+    /// - A snapshot received from the leader may be ahead of Raft's `appliedIndex`. Entries after that index stay.
     func deleteObsoleteSegments(damaged: UInt64 = 0) {
         let needed = min(storage.log.firstNeededIndex, consensus.raft.appliedIndex + 1)
         let obsolete = storage.log.sealedSegments(through: needed - 1)

@@ -12,14 +12,14 @@ package struct RestorePlan: BinaryCodable {
     package var queue: QueueDeclaration?
     /// Topics from which the records come. They become the `Topic.sources` if `name` is that of a group's topic.
     let sources: [ByteString]
-    /// The user who has brought each of the `sources`. Both lists are in the order of their arrival.
+    /// For each of the `sources`, the user who added it. Both lists are sorted by `GroupUser.since`, earliest first.
     let sourceUsers: [Principal]
     let owner: Principal
     /// Name of the topic or queue in the backup.
     let oldName: ByteString
     /// Policies of the queue's virtual host in the backup.
     package let policies: [Policy]
-    /// Whether the queue in the backup is a copy itself.
+    /// Whether the queue in the backup was itself restored under another name (`RestoredMessages.isCopy`).
     private let wasCopy: Bool
     /// Whether the messages go to the end of an existing queue, whose settings and bindings stay.
     package var appends = false
@@ -35,7 +35,7 @@ package struct RestorePlan: BinaryCodable {
         self.source = source
         name = topic.name
         partitionCount = UInt32(topic.partitions.count)
-        // The records get new offsets, so an import could not go on.
+        // Drop the mark of a Kafka import. Restored records get new offsets, so the import could not resume.
         settings = topic.overrides.filter { $0.name != ImportMark.settingName }
         queue = topic.queue?.declaration
         owner = topic.owner

@@ -51,7 +51,7 @@ package struct ClusterSelection: Sendable {
         let variables = lists { environment[Self.variable($0)] }
         let named = arguments.given("context") ?? (flags.isEmpty ? environment[Self.variable("context")] : nil)
         isContextExplicit = named != nil
-        // A script may have failed to find the address of the cluster that it means.
+        // An empty variable may come from a failed lookup in a script. Do not fall back to another cluster.
         if let empty, named == nil, flags.isEmpty, variables.isEmpty {
             throw .usage("\(empty) is empty; give it a value, or unset it")
         }
@@ -142,7 +142,7 @@ package struct ClusterSelection: Sendable {
     /// Whether the addresses are the default ones on this machine.
     var isDefault: Bool { addresses == Context.local.values }
 
-    /// The cluster, as a question names it.
+    /// Description of the cluster for a confirmation prompt.
     var title: String {
         let list = PortKind.allCases.compactMap { addresses[$0.rawValue] }.joined(separator: " and ")
         return switch source {
@@ -247,7 +247,7 @@ package struct ClusterSelection: Sendable {
     func clientSettings(_ ports: [NodePort]) throws(CommandError) -> ClientSettings {
         let list = { (kind: PortKind) in ports.filter { $0.kind == kind }.map(\.address.description) }
         var settings = ClientSettings(bootstrap: list(.kafka), amqp: list(.amqp))
-        // Nodes know this id: only a password that it sets closes the user's connections.
+        // Nodes check for this id. A password change closes the user's open connections only if this client makes it.
         settings.clientID = "holdfast-cli"
         if ports.contains(where: \.usesTLS) { settings.tls = try tls() ?? .system }
         if ports.first?.needsAuthentication != false { settings.credentials = try saslCredentials() }

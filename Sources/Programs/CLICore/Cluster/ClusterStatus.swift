@@ -287,7 +287,8 @@ package struct ClusterStatus {
         let followers = nodes.compactMap(\.document).first { $0.node == leader }?.followers
         guard let follower = followers?.first(where: { $0.node == node }) else { return "-" }
         let lag = follower.lag
-        // A new leader assumes an empty log for a node that has not replied to it. That node knows better.
+        // A new leader assumes an empty log for a node that has not replied to it, so `lag` is too high. Subtract the
+        // node's own commit index, or show nothing if the node does not respond to the leader.
         if follower.matched == 0, !follower.answers { return "-" }
         let known = follower.matched == 0 ? min(document.commit, lag) : 0
         guard follower.inSync == false, case let time = follower.lagMilliseconds, time > 0 else {

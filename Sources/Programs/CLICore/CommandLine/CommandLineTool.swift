@@ -12,7 +12,7 @@ package struct CommandLineTool: Sendable {
     private let commands: [Command]
     /// Groups of the overview: a title, and the first words of its commands. Without groups, it lists every command.
     private let sections: KeyValuePairs<String, String>
-    /// Names of settings, to correct a wrong one.
+    /// Names of all settings, for the "did you mean" hint after a misspelled one.
     private let settings: @Sendable () -> [String]
     /// Descriptions of all settings, for `help --json`.
     private let settingsReference: @Sendable () -> Document
@@ -35,7 +35,8 @@ package struct CommandLineTool: Sendable {
         // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would terminate the process without a
         // message.
         signal(SIGPIPE, SIG_IGN)
-        // A socket must not get the number of a closed standard stream. The wrong mode lets each use of it fail.
+        // If stdin, stdout or stderr is closed, a socket could get its descriptor number. Fill it with /dev/null,
+        // opened in the opposite direction, so that using the stream still fails.
         for stream in STDIN_FILENO...STDERR_FILENO where fcntl(stream, F_GETFD) < 0 {
             _ = open("/dev/null", stream == STDIN_FILENO ? O_WRONLY : O_RDONLY)
         }

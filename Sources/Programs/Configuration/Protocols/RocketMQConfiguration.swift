@@ -169,8 +169,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         settings.ownAddresses[broker.listener.name] = .init(address.endpoint, ipv4: address.host)
     }
 
-    /// Throws unless a broker has ports of its shard. The local port counts, too: a load balancer may also have an
-    /// outdated address.
+    /// Throws unless the broker's ports are in its shard's range (see `ShardPorts`). The listening port is checked as
+    /// well as the advertised one, because a load balancer may also have an outdated address.
     private func requireOwnPorts(
         _ broker: ListenerConfiguration, advertised: UInt16, offset: UInt16
     ) throws(ConfigurationError) {
@@ -195,8 +195,9 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
     }
 
-    /// Gives routes and messages the same IPv4 address. Old C++ clients return a failed message to the address in it,
-    /// and skip the message if that fails. If they also pull there, a wrong address stops them instead.
+    /// Resolves each broker's host, so that routes and the broker address inside messages have the same IPv4 address.
+    /// Old C++ clients send a failed message back to the address in it, and skip the message if that fails. If they
+    /// also pull from that address, a wrong one stops them from consuming instead of making them skip messages.
     ///
     /// A port that requires TLS keeps its host name in routes, because those clients have no TLS.
     mutating func resolveHosts(by resolve: (String) -> String?) throws(ConfigurationError) {
@@ -216,7 +217,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
     }
 
-    /// Lets the routes of other nodes name this one as its own routes do.
+    /// Advertises the addresses from `resolveHosts` to the other nodes, so that all routes name this node alike.
     func configure(_ node: inout NodeSettings, _ common: Configuration) {
         node.advertisement.listeners = node.advertisement.listeners.map {
             ListenerAddress($0.listener, settings.ownAddresses[$0.listener]?.endpoint ?? $0.endpoint)

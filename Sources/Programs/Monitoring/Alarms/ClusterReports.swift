@@ -13,7 +13,8 @@ package struct ClusterReports {
         package let isConnected: Bool
         /// Whether the node at this member's address belongs to another cluster with the same id.
         var isForeign = false
-        /// Whether an accepted loss has separated this member from the collector.
+        /// Whether this member and the collector are in different Raft generations: one of them was missing when an
+        /// operator accepted a possible loss of data.
         var isExcluded = false
         /// Whether the node is running without its data. It then either waits to join, or has a new directory.
         package var isEmpty = false
@@ -44,7 +45,7 @@ package struct ClusterReports {
         let statuses = members.compactMap { member in member.report.map { (Int64(member.id.rawValue), $0.status) } }
         let broken = BrokenLink.find(in: statuses)
         let missing = members.filter { member in
-            // A cut explains why a node does not answer.
+            // If its links were cut with `cluster/cut`, the node gets a link alarm instead of being reported as down.
             let isCutOff = broken.contains { $0.isCut && [$0.sender, $0.receiver].contains(Int64(member.id.rawValue)) }
             // Without a leader, the collector may be the node that was left out. Its own alarm then says so.
             if member.isExcluded { return leader != nil }

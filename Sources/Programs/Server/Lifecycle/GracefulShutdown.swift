@@ -46,9 +46,9 @@ final class GracefulShutdown {
     private var closeDeadline: Instant?
     /// Whether clients and peers are disconnected, so that the log receives nothing more.
     private var isDisconnected = false
-    /// Time at which the node gives up the closed sessions. It counts from the first use.
+    /// Deadline for committing the closed sessions' publishes and acks. It is lazy, so it counts from the first read.
     private lazy var commitDeadline = loop.now + Self.commitTimeout
-    /// Time at which the node gives up its last upload. It counts from the first use.
+    /// Deadline for the last backup upload. It is lazy, so it counts from the first read.
     private lazy var uploadDeadline = loop.now + Self.uploadTimeout
 
     /// `closeOtherPorts` closes the admin port and the links to the other nodes.
@@ -71,7 +71,7 @@ final class GracefulShutdown {
 
     var hasBegun: Bool { drainingSince != nil || startedAt != nil }
 
-    /// Handles a signal to stop. The first one lets the node drain, and the second one ends that.
+    /// Handles a stop signal. The first one starts draining, and a second one skips the rest of the drain time.
     func onSignal() {
         guard !hasBegun, drainTime() > .zero else { return begin() }
         drainingSince = loop.now

@@ -196,7 +196,8 @@ package final class Forwarder {
                 return false
             }
             var result = DeliveryResult(key: source.key, end: checkpoint.end, committedEnd: checkpoint.end)
-            // The dead letters after this checkpoint are stored already. An older checkpoint means a lost commit.
+            // If this is the last commit that we know of, the records after it up to `known.end` are already stored as
+            // dead letters, so skip them too. An older checkpoint means that the cluster has lost a commit.
             if let known = settled[source.key], known.committedEnd == checkpoint.end { result.end = known.end }
             if let isUnrouted = progress.isUnrouted, settled[source.key]?.end ?? 0 < checkpoint.end {
                 result.deadLetters = try returns(of: source, in: checkpoint, by: isUnrouted)

@@ -92,8 +92,8 @@ final class OutboxSender: Sender {
         return Progress(checkpoints: body, isUnrouted: Outbox.outcome(in: properties))
     }
 
-    /// Commits the open transaction with a progress message. Returns the other messages that the cluster has returned.
-    /// `times` has the time at which the spool has stored each of them.
+    /// Commits the open transaction with a progress message. Returns the messages that came back as `basic.return`,
+    /// except for the progress message. `times` has the time at which the spool stored each message of the transaction.
     private func commit(_ reached: [Checkpoint], times: [Int64] = []) throws -> [QueueMessage] {
         var properties = MessageProperties()
         properties.headers = [Outbox.outcomeHeader: .void, Outbox.copiesHeader: .int64(Int64(neededCopies))]
@@ -119,7 +119,8 @@ final class OutboxSender: Sender {
             try session.call(.txCommit)
             return
         }
-        // A node that has this empty transaction has all earlier ones, too.
+        // Check the copies by committing a transaction with only a progress message. A node that has it has all earlier
+        // transactions, too.
         for position in checkpoints.indices { checkpoints[position].start = checkpoints[position].end }
         _ = try commit(checkpoints)
     }

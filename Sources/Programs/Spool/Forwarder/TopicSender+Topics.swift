@@ -32,8 +32,9 @@ extension TopicSender {
 
     func reasonToWait(for topic: ByteString) -> String? { heldTopics[topic] }
 
-    /// Releases the held topics that exist now, or all if no shard is unreachable. A request for each topic would delay
-    /// the other deliveries. All wait for the same event, so one trial is enough.
+    /// Rechecks `heldTopics`, which could not be created because a shard was unreachable. Releases those that exist
+    /// now, or all if every shard is reachable again. All wait for that same event, so a dry run of creating one topic
+    /// is enough. A request for each topic would delay the other deliveries.
     private func checkHeldTopicsIfDue() throws {
         guard !heldTopics.isEmpty, host.now >= due.held else { return }
         defer { due.held = host.now + Self.checkInterval }

@@ -46,7 +46,8 @@ struct DeliveryDelay: Equatable, Sendable {
 package final class Backlog {
     package static let deadLetterTopic: ByteString = "holdfast.spool.dead"
     private static let tickInterval = Duration.milliseconds(250)
-    /// Maximum wait for the cluster before a RocketMQ client gets a route. Its send fails if that takes 3 seconds.
+    /// Maximum time that a RocketMQ client's route lookup waits for the topic's definition from the cluster. The
+    /// client's send fails if the lookup takes 3 seconds.
     private static let routeWait = Duration.seconds(1)
     /// Maximum number of partitions in one transaction.
     private static let maximumPartitions = 256
@@ -334,7 +335,8 @@ package final class Backlog {
         hold.turn(on: !hold.isOn)
     }
 
-    /// Makes the same switch for the delayed partitions alone, so that the others keep the cluster's acknowledgement.
+    /// Switches only the partitions with a `DeliveryDelay` to acknowledging from the local disk, and back when they
+    /// have caught up. Producers of the other partitions still wait for the cluster.
     private func updateLocalPartitions(_ hold: AcknowledgementHold) {
         let delayed = Set(routes.values.flatMap { $0.delay?.partitions ?? [] })
         acknowledgedLocally = acknowledgedLocally.filter { key in

@@ -5,7 +5,7 @@ import HoldfastNode
 
 /// Responses that can be large are built row by row, over several turns of the event loop.
 extension KafkaSession {
-    /// Number of bytes of a response that cost one step.
+    /// Number of bytes of a response that cost one step of the event loop's work budget (`ClientScans`).
     static let bytesPerStep = 4
     /// Size above which a worker thread encodes a response, in bytes.
     private static let largeResponseBytes = 128 << 10

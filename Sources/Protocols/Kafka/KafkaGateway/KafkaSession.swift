@@ -56,8 +56,8 @@ package final class KafkaSession: ClientSession {
 
     /// Size above which a worker thread decodes a frame, in bytes.
     private static let largeFrameBytes = 256 << 10
-    /// The same while the turn's budget is spent. Sockets take turns by connection, not by user, so one user's many
-    /// connections must not make the others wait for their decoding.
+    /// Replaces `largeFrameBytes` once this turn of the event loop has spent its work budget (`ClientScans`). Sockets
+    /// are served per connection, not per user, so a user with many connections could otherwise delay all others.
     private static let largeFrameBytesWhenBusy = 8 << 10
     /// Number of items above which a request waits for a turn with budget, and its memory is counted.
     static let manyItems = 256
@@ -94,7 +94,8 @@ package final class KafkaSession: ClientSession {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
                 receive(header, &body, frame: frame)
             } else if decoded != nil || !gateway.shareTurns.hold(frame, of: link) {
-                // A decoded request has had its turn among the share requests already.
+                // `shareTurns` queues ShareFetch and ShareAcknowledge under load. A request that is already decoded has
+                // passed that queue, and must not wait in it again.
                 if let request = try decode(frame) { receive(request, frame: frame) }
             }
         } catch {

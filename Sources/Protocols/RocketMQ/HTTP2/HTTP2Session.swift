@@ -18,7 +18,8 @@ package final class HTTP2Session {
     private static let streamWindow = 65_535
     /// Total size of the large messages that may arrive side by side. Clients interleave all that have a window.
     private static let concurrentBytes = 4 << 20
-    /// Number of pending cancellations from which those of answered calls are dropped. A client can repeat them.
+    /// Once this many cancellations are pending, resets of calls that already have their result are dropped. A client
+    /// can send any number of such resets.
     private static let maximumLateResets = 4 * CallInput.maximumCalls
 
     package var maximumMessageBytes = CallInput.maximumMessageBytes

@@ -38,7 +38,7 @@ package final class UserOperations {
     private let passwords = FairQueue()
     /// Users whose first SCRAM credentials are on their way to the leader.
     private var completing: Set<ByteString> = []
-    /// Log index of each user's last proposed tag `administrator`.
+    /// Log index of the last proposed command that gives each user the tag `administrator`.
     private var promotions: [ByteString: UInt64] = [:]
 
     init(
@@ -103,7 +103,7 @@ package final class UserOperations {
                 }
                 refusals.verify(basedOn: refusals.version) { [unowned self] verdict in
                     if isAbandoned() { return }
-                    // The user was written meanwhile, perhaps with this password.
+                    // The user's credential has changed during the check, perhaps to this password. Check again.
                     if verdict != .unknown, !proofs.isEmpty || credential(of: user, nil).credential != stored {
                         return check(password, of: user, from: host, isAbandoned: isAbandoned, completion)
                     }

@@ -12,7 +12,8 @@ package protocol ClientConnection: AnyObject {
     func close(reason: String)
     /// Closes the connection now, and drops the queued bytes.
     func abort(reason: String)
-    /// Keeps little unsent output in the operating system, and leaves it out of `writtenBytes`. A reset discards it.
+    /// Limits the unsent output that the operating system buffers, and stops counting it in `writtenBytes`, because a
+    /// TCP reset would discard it.
     func limitUnsent()
     /// Takes the frames that are read from the socket, but that the link has not got yet.
     func takeBufferedFrames() -> [ByteSlice]

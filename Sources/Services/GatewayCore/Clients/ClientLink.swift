@@ -65,7 +65,8 @@ package final class ClientLink {
     private var holdsForRefusal = false
     private var isDirty = false
     package private(set) var isPaused = false
-    /// Beginning of the present pause. A wait for a rate quota counts only if the client has hung up meanwhile.
+    /// Start of the current pause, from which `delay` counts. It is reset when throttling by a rate quota ends, unless
+    /// the client has disconnected meanwhile.
     var pausedSince = Instant.zero
     /// Set while the link reads input that has waited in the socket during a long pause, or a stall of the process.
     private var oldInput: OldInput?
@@ -400,8 +401,9 @@ package final class ClientLink {
             || bytes <= quotaUsage.room(for: .largeRequests)
     }
 
-    /// Part of `unreadBytes` that the user is charged for. The node cannot take the guaranteed part back, so a user
-    /// with many connections could use it to make the quotas of the others small.
+    /// Part of `unreadBytes` that the user is charged for. The first `ClientLimits.guaranteedBytes` of each connection
+    /// are free. The node cannot reclaim them, so if they counted, a user could shrink the other users' quotas just by
+    /// opening many connections.
     private var chargedUnreadBytes: Int { max(unreadBytes - ClientLimits.guaranteedBytes, 0) }
 
     /// Updates `unreadBytes`. Returns whether the backlog is so large that the link must stop reading.

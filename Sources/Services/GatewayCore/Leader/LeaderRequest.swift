@@ -31,7 +31,7 @@ package enum LeaderUnavailableReason {
 package final class RequestForwarder {
     /// Extra time after the request's deadline, so that the leader's own timeout error can still arrive.
     private static let forwardingMargin = Duration.milliseconds(500)
-    /// Bytes of a request whose validation costs about one step.
+    /// Number of request bytes that are charged as one step of work to the `ClientScans` budget, for validation.
     private static let bytesPerStep = 2
 
     private let node: Node
@@ -80,7 +80,7 @@ package final class RequestForwarder {
             guard let position = awaitingBarrier.firstIndex(where: { $0 === request }) else { return }
             awaitingBarrier.remove(at: position)
             guard isCurrent else { return retry(request) }
-            // One barrier can end for thousands of large requests, so they share the budgets of several turns.
+            // One read barrier can release thousands of large requests. Spread them over several event loop turns.
             scans.whenFree(request.link) { [unowned self, term = replica.term] in
                 guard replica.leader != nil, replica.term == term else { return retry(request) }
                 scans.charge(request.frame.count / Self.bytesPerStep)

@@ -3,19 +3,20 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 
-/// Asks the other shards about the names of topics that this leader wants to create or change. Statuses are too late
-/// for that: another shard may have created the topic since its last one.
+/// Asks the other shards about the names of topics that this leader wants to create or change. The cached `ShardStatus`
+/// is not enough for that: the other shard may have created the topic since it sent that status.
 ///
-/// A leader works in rounds. A round reserves the names of all requests that wait at its start, until the leader has
-/// proposed their commands. It has a ticket, and waits while an earlier round of another shard has reserved one of its
-/// names. A query carries the ticket, and the other leader then takes only later ones. So a round waits for at most one
-/// round of each shard, however many requests these get. This is the mutual exclusion of Ricart and Agrawala
-/// (CACM 24(1), 1981), for each name. `PartBudget` limits the size of a round, and shares it between the users.
+/// The leader batches requests into *rounds*. A round reserves the names of all requests that are queued at its start,
+/// until the leader has proposed their commands. Each round has a *ticket*, a logical timestamp. If shard 1 reserves
+/// `orders` with ticket 4 and shard 2 with ticket 5, shard 2 waits until shard 1 has finished its round. Each query
+/// carries its ticket, and the receiver gives its own later rounds higher ones. So a round waits for at most one round
+/// of each shard, however busy that shard is. This is the mutual exclusion of Ricart and Agrawala (CACM 24(1), 1981),
+/// for each name. `PartBudget` limits the size of a round, and shares it between the users.
 ///
-/// Tickets and reservations are in memory, so a new leader may take an earlier ticket than its predecessor has seen.
-/// Therefore the query of an earlier round voids the answers that the other leader has about the same names. With that
-/// rule, no two shards hold one name, whatever their tickets are. A leader answers only after a read barrier, so no
-/// earlier leader can still add a topic.
+/// Tickets and reservations are only in memory. After a failover, shard 1 may use ticket 1 for `orders`, although its
+/// old leader has told shard 2's round 5 that the name is free. So when a query with an earlier ticket arrives, shard 2
+/// discards shard 1's responses about those names, and asks again. With that rule, no two shards hold one name,
+/// whatever their tickets are. A leader responds only after a read barrier, so no earlier leader can still add a topic.
 package final class NameChecks {
     /// Uses of the names, by the number of the shard that has answered.
     typealias Uses = [Int: [ByteString: NameUse]]
@@ -68,7 +69,8 @@ package final class NameChecks {
         /// Time for which the leader has waited for any answer; nil if it waits for none. It asks until it gets one.
         var waited: Duration?
         var failure: String?
-        /// Grows when the queries that are under way become void. An answer counts only in the epoch of its query.
+        /// Incremented to invalidate the queries in flight. A response is used only if `epoch` is the same as when its
+        /// query was sent.
         var epoch = 0
     }
 
@@ -76,9 +78,10 @@ package final class NameChecks {
     private static let patience = Duration.milliseconds(1500)
     /// Minimum time that a request has. A Kafka client with a timeout of 0 still wants its topics.
     private static let minimumTime = Duration.seconds(5)
-    /// Maximum time that one tick adds to a wait. After a pause of this process, the answer may wait in a socket.
+    /// Maximum time that one tick adds to `Peer.waited`. After a pause of this process, the response may already be in
+    /// the socket, so the pause must not count as the other shard's silence.
     private static let maximumTickTime = Duration.milliseconds(250)
-    /// Pause after a query that has failed, or has met only reservations.
+    /// Delay before the next query if one has failed, or if earlier rounds had reserved all its names.
     private static let retryPause = Duration.milliseconds(40)
     /// Maximum number of requests that one answer or tick completes. Each proposes commands in that turn of the loop.
     private static let maximumCompletions = 100

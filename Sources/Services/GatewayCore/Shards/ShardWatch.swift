@@ -3,8 +3,8 @@ import HoldfastPorts
 
 /// Follows the status of one other shard. It decides which nodes to ask, and which answers count. It does no I/O.
 ///
-/// One node of the shard has a pending request. If its answer is useless or late, the next node gets the request. The
-/// remaining nodes are probed now and then, so that a wrong address shows before it is needed.
+/// It long-polls one node of the shard. If that node's response is unusable or late, it moves on to the next node. The
+/// other nodes are probed now and then, so that a wrong address is reported before it is needed.
 package struct ShardWatch {
     struct Call: Equatable {
         /// Position of the node in `addresses`.
@@ -27,7 +27,8 @@ package struct ShardWatch {
     static let patience = ShardReporter.maximumWait * 2
     private static let retryPause = Duration.milliseconds(500)
     private static let probeInterval = Duration.seconds(10)
-    /// Silence after which an older term or index counts. A restore can keep the id, and go back in both.
+    /// Time without a usable status after which one with an older term or index is accepted. A shard that is restored
+    /// from a backup can keep its cluster id, while its term and index go back.
     private static let restoreTime = Duration.seconds(30)
 
     package let shard: Int
@@ -42,7 +43,8 @@ package struct ShardWatch {
     private var heardAt: Instant
     private var targets: [Target]
     private var current: Int
-    /// Whether the current node has given a good answer. Its first request does not wait.
+    /// Whether the current node has given a good response, so that the next request may be a long poll. The first
+    /// request to a node asks for an immediate response.
     private var mayWait = false
 
     /// `first` chooses the node that gets the first pending request.
@@ -98,7 +100,7 @@ package struct ShardWatch {
         do throws(ShardCallError) {
             let answer = try checked(try result.get())
             targets[target].refusal = nil
-            // A late answer says nothing about the present.
+            // Backdate a late response, so that an old status does not make the shard look reachable now.
             isGood = try adopt(answer, asOf: min(now, start + Self.patience))
         } catch {
             failure = "\(addresses[target]): \(error.reason)"

@@ -6,16 +6,16 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 
-/// Keeps the rules for topics that are in several shards.
+/// Enforces the rules for *spread* topics: those that exist under the same name in several shards.
 ///
 /// - Order by key and deduplication need a topic in one shard, and only a user's command spreads a topic. The leader
 ///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
-/// - A second topic or queue with a name takes RocketMQ's producers from the first. So a queue shares its name with
-///   nothing, and only users who may alter a topic choose the settings of its parts.
+/// - If another shard creates `orders` too, it draws RocketMQ's producers away from the existing `orders`. So a queue's
+///   name must be unique across shards, and only users who may alter a topic choose its settings in another shard.
 /// - An unreachable shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each
 ///   shard has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
-/// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
-///   outlast the topic in the other shard.
+/// - The leader logs `ConfigEntry.spreadMark` for each spread topic, because the other shards' statuses are lost at a
+///   restart. The mark stays even if the other shard deletes its topic.
 /// - A shard can bring topics that were never checked, as after a restore. If one breaks the first rule, the leader
 ///   logs `ConfigEntry.conflictMark` until the statuses of all shards show that the conflict has ended.
 package final class SpreadTopics: CommandRules {
@@ -111,7 +111,8 @@ package final class SpreadTopics: CommandRules {
         return needed.flatMap { Self.needsCheck($0) ? $0 : nil }
     }
 
-    /// No other shard can keep this one from its own topics, and `apply` refuses an illegal name.
+    /// Whether other shards must be asked about `name`. Not for a topic that each shard has for itself, and not for an
+    /// illegal name, which `apply` refuses anyway.
     private static func needsCheck(_ name: ByteString) -> Bool {
         !TopicName.isPerShard(name) && TopicName.invalidReason(of: name) == nil
     }
@@ -202,7 +203,8 @@ package final class SpreadTopics: CommandRules {
         if let shard = usage.unreachableShard { throw .shardUnreachable(shard, topic: name) }
     }
 
-    /// Throws if a user may have taken the name first, to get a part of its messages under a short retention.
+    /// Throws if the topic in another shard has custom settings from a creator who may not alter it. For example, that
+    /// user may have created `orders` first with a short retention, so that the messages sent to that shard are lost.
     private func requireTrustedSettings(_ name: ByteString, _ usage: Usage) throws(BrokerError) {
         guard let other = usage.users.first(where: \.use.hasUntrustedSettings) else { return }
         throw .invalidConfig(

@@ -3,7 +3,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// The token of a connection. Only this node knows its end, so the leader still carries out what the node has accepted.
+/// The OAuth token of a connection. Only this node knows when it expires, so the leader still executes the requests
+/// that this node has accepted before then.
 struct TokenSession {
     enum Renewal { case none, awaitsToken, isChecking }
 
@@ -12,7 +13,8 @@ struct TokenSession {
 
     /// Longest time for which a connection outlives its token because the node is slow to handle its input.
     static let maximumOvertime = Duration.minutes(5)
-    /// Time for which a link still counts as delayed, because it reads for a moment between two pauses.
+    /// Time for which a link still counts as delayed after a pause ends. A throttled link reads briefly between two
+    /// pauses, and must not be closed in that gap.
     static let delayMemory = Duration.seconds(1)
 
     /// `VerifiedToken.key`.

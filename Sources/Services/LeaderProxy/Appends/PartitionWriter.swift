@@ -26,7 +26,7 @@ final class PartitionWriter {
     private static let batchBytes = 128 << 10
     /// Wait before a batch that the leader could not take is sent again.
     private static let retryDelay = Duration.milliseconds(100)
-    /// Time that an append must have left to be sent again after a batch was late.
+    /// When a batch has timed out at the leader, queued appends with less than this time to their deadline fail.
     private static let minimumTimeLeft = Duration.seconds(1)
     /// Sequence above which the writer takes a new epoch, so that sequences never wrap around.
     private static let maximumSequence: Int32 = 1 << 30
@@ -36,7 +36,8 @@ final class PartitionWriter {
     var isListed = false
     /// Appends that are in no batch, oldest first.
     private var queue = Deque<PendingAppend>()
-    /// Batches whose appends wait for their result, oldest first. Their number is at most what a partition remembers.
+    /// Batches whose appends wait for their result, oldest first. There are at most `ProducerState.windowSize`, because
+    /// a partition remembers only that many batches of a producer.
     private var batches = Deque<Batch>()
     /// Id and epoch for the next batch; nil if it needs a new epoch.
     private var producer: ProducerIdentity?

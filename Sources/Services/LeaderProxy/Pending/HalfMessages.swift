@@ -6,8 +6,9 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 
-/// Stores and ends half messages on any node, and brings the leader's checks to a node with a producer. A *half
-/// message* is invisible until its producer commits it.
+/// Stores half messages and *ends* them (commit or rollback), from any node. A *half message* is invisible until its
+/// producer commits it. If the producer does not end it, the leader sends a *check*, which asks a producer of the same
+/// group for the decision. This class routes the check to a node with such a producer.
 package final class HalfMessages: ProxyObserver {
     package typealias EndCompletion = (Result<HalfMessageOutcome, OperationError>) -> Void
 
@@ -181,8 +182,9 @@ package final class HalfMessages: ProxyObserver {
         replica.queueEnvironment.findProducer = { [weak self] in self?.findProducer(of: $0, preferring: $1) }
     }
 
-    /// Only the stored message names its topic. So the store first denies the end of a client that rules limit. The end
-    /// is tried again if the client may write to that topic.
+    /// Ends a half message on the leader. The topic to authorize is known only from the stored message. So for a client
+    /// that is subject to access rules, the first attempt has empty `allowedTopics`: the store denies it, and returns
+    /// the topic. If the client may write to that topic, a second attempt follows.
     private func serve(_ end: HalfMessageEnd, _ permissions: Permissions, _ respond: @escaping EndCompletion) {
         guard let store = replica.leader?.queues?.halfMessages else { return respond(.failure(.notLeader)) }
         store.end(end) { [unowned self] result in

@@ -8,7 +8,7 @@ final class RelayLink {
     static let budget = 2 * RelayStream.maximumWindow
     /// Maximum number of bytes that wait for the network. On a slow link, this limits the delay of other streams.
     private static let maximumQueuedBytes = 256 << 10
-    /// Number of arrived bytes from which they are reported.
+    /// Number of received bytes after which this node acknowledges them to the peer with `arrived`.
     private static let reportBytes = 128 << 10
     /// Maximum number of bytes that a stream sends before the next one has its turn.
     static let chunkBytes = 64 << 10
@@ -26,7 +26,8 @@ final class RelayLink {
     private var bytesInFlight = 0
     /// Bytes that have arrived here and are not reported yet.
     private var unreportedBytes = 0
-    /// Last time at which another `busyBytes` had arrived. A stream's status may wait behind those of other streams.
+    /// Last time at which another `busyBytes` had arrived. `ProxyPipe` counts this as a sign of life, because its own
+    /// status messages may be queued behind the data of other streams.
     private(set) var lastBusy = Instant.zero
     private var bytesSinceBusy = 0
     private var roundTrip = RoundTripTimer()
@@ -39,7 +40,8 @@ final class RelayLink {
     /// Number of bytes that a gigabit link carries in one round trip.
     var bytesPerRoundTrip: Int { Int(clamping: roundTrip.shortest.wholeNanoseconds / 8) }
 
-    /// Sends a message. The refusal of a stream is its first message, and `arrived` needs no position.
+    /// Sends a message with its stream's next sequence position. Without an open stream, the position is `first`: that
+    /// is right for the `close` that refuses a new stream, and `arrived` belongs to no stream.
     func send(_ message: RelayMessage) {
         node.router.send(message, at: stream(of: message)?.takeSendPosition() ?? .first, to: peer)
     }

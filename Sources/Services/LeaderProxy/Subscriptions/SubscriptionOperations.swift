@@ -123,7 +123,8 @@ package final class SubscriptionOperations {
         }
     }
 
-    /// A take whose client loses a permission during the wait gets no messages. They would use up a delivery.
+    /// Runs a take on the leader. If the client loses a permission during the long poll, the take ends without
+    /// messages. Otherwise their delivery counts would grow, although the client never sees them.
     private static func take(
         _ request: TakeRequest, from manager: SubscriptionManager, _ grant: ConsumerGrant, _ caller: CallingNode,
         _ reply: @escaping SubscriptionReply<[TakenMessages]>

@@ -16,7 +16,7 @@ package protocol CommandRules: AnyObject {
     func mustWait(_ command: Command) -> Bool
 
     /// Gathers the facts that `commands` depend on. `completion` runs once, perhaps a few seconds after `deadline`. The
-    /// review holds only during that call. The error is `notLeader` or `timedOut`.
+    /// `Review` that it gets is valid only until it returns. The error is `notLeader` or `timedOut`.
     func prepare(
         _ commands: [Command], deadline: Instant, _ completion: @escaping (Result<Review, OperationError>) -> Void)
 }

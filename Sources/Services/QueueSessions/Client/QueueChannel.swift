@@ -56,7 +56,8 @@ package final class ChannelConsumer {
     /// Whether the queue is exclusive to the consumer's session.
     private var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
 
-    /// Throws if the consumer may not go on. The leader checks only its beginning, so call this when the rules change.
+    /// Throws if the consumer has lost its permission. The leader checks that only when the consumer starts, so call
+    /// this when the access rules change.
     package func check(_ permissions: Permissions) throws(QueueError) {
         try permissions.requireTaking(from: queueName, isOwner: ownsQueue)
     }
@@ -80,7 +81,8 @@ package final class QueueChannel {
     private(set) var failedAt: UInt64?
     /// Number of the last `settle` operation; 0 if `QueueSession.takeBackSettlements` has taken all.
     var lastSettlement: UInt64 = 0
-    /// Value of `lastTag` when the node last gave up a publish. Each delivery up to it may be that publish's job.
+    /// Value of `lastTag` when the node last gave up on a publish. Acks and rejects of the deliveries up to this tag
+    /// become requeues; see `onGivenUp`.
     private var lastTagInDoubt: UInt64 = 0
     /// Sum of the `PendingOperation.cost` of this channel's operations.
     var pendingBytes = 0
@@ -88,7 +90,7 @@ package final class QueueChannel {
     var staged: [MessageBatch] = []
     private var stagedSettlements: [(claim: Claim, disposition: Disposition)] = []
     private var unacked = UnackedDeliveries<Claim>()
-    /// Deliveries without acks that wait for `onWritten`.
+    /// Auto-ack deliveries that are not written to the client's socket yet. `onWritten` settles them.
     private var unwritten = Deque<Claim>()
     private var lastTag: UInt64 = 0
     package private(set) var sharedPrefetch: UInt16 = 0
@@ -130,7 +132,7 @@ package final class QueueChannel {
         return true
     }
 
-    /// Settles the deliveries without acks up to `tag`, because the client's socket has taken them.
+    /// Settles the auto-ack deliveries up to `tag`, because the client's socket has taken them.
     package func onWritten(through tag: UInt64) {
         while let first = unwritten.first, first.tag <= tag { session.add(unwritten.removeFirst(), .ack, of: self) }
     }
@@ -253,26 +255,29 @@ package final class QueueChannel {
         delegate?.onTimedOut(milliseconds: milliseconds)
     }
 
-    /// Gives up the acks and rejects that follow a publish which the node has given up, so that its job comes again.
-    /// That includes future ones for the deliveries so far, because the client may not wait for its nack.
+    /// Called when the node has given up on the publish `number`, and has nacked it. Turns the channel's later acks and
+    /// rejects into requeues. For example, a worker receives a job, publishes the result, and acks the job without
+    /// waiting for the confirm. The result may be lost, so the job must be delivered again. This also applies to future
+    /// acks of all deliveries so far, because the client may not have seen the nack when it sends them.
     func onGivenUp(_ number: UInt64) {
         lastTagInDoubt = lastTag
         guard lastSettlement > number else { return }
         session.submit(session.takeBackSettlements(of: self, after: number...number))
     }
 
-    /// Gives up the acks and rejects that the client has sent after refused publishes, and before their nacks. Later
-    /// ones count: a client must be able to settle its job although a queue stays full.
+    /// Called when the leader has refused the publishes `numbers`. As in `onGivenUp`, the acks and rejects that the
+    /// client has sent since then become requeues. Those that arrive after the nack take effect: a worker must be able
+    /// to settle its job even if the queue for its results stays full.
     func onRefused(_ numbers: ClosedRange<UInt64>) {
         session.submit(session.takeBackSettlements(of: self, after: numbers))
-        // The leader ignores an end that was sent without knowledge of the refusal.
+        // The leader ignores a `close` that this node sent before it learned of the refusal, so send it again.
         if isClosed { submit(.close(lastTag: lastTag, hasFailed: failedAt != nil)) }
     }
 
     func fail(at number: UInt64, _ refusal: QueueRefusal, inCommit: Bool) {
         guard failedAt == nil else { return }
         failedAt = number
-        // The leader ignores an end that was sent without knowledge of the failure.
+        // The leader ignores a `close` that this node sent before it learned of the failure, so send it again.
         if isClosed { submit(.close(lastTag: lastTag, hasFailed: true)) }
         delegate?.onFailed(refusal, inCommit: inCommit)
     }

@@ -32,7 +32,8 @@ package final class QueueSession {
         case detached, attaching, attached, ended
     }
 
-    /// Progress of a lost session, which has only unconfirmed publishes left.
+    /// Progress of a session after `lose`. Only its publishes without confirms are left, because the client will not
+    /// send those again. A new session takes them over (`QueueSessions.adopt`).
     private enum Loss {
         /// Some pending publishes may be stored. The response to the next attachment tells which.
         case inDoubt
@@ -47,7 +48,7 @@ package final class QueueSession {
         let completion: QueueChannel.Completion<QueueResponse>
     }
 
-    /// Memory of a session's pending messages from which publishes wait, in bytes.
+    /// Maximum memory of a session's pending messages, in bytes. At this limit, further publishes wait.
     private static var window: Int { 8 << 20 }
     /// Size from which a batch takes no further message, in bytes.
     static var batchBytes: Int { 60 << 10 }
@@ -65,7 +66,7 @@ package final class QueueSession {
     private var identity: Attachment
     private var state = State.detached
     private var loss: Loss?
-    /// Number from which no operation was sent to a leader. It is valid while the session is not attached.
+    /// Number of the first operation that was never sent to a leader. It is valid while the session is not attached.
     private var firstUnsent: UInt64 = 0
     /// Time since the session was last attached, without the pauses of this process.
     private var detachedTime = Duration.zero
@@ -472,7 +473,7 @@ package final class QueueSession {
         detachedTime = detachedTime + elapsed
         guard detachedTime >= timeouts.block else { return }
         if identity.isNew || detachedTime >= timeouts.close {
-            // On a slow link, a leader may need this long for the entries before the session's.
+            // On a slow link, the leader may take this long to commit the entries before the one for this session.
             let cause = state == .attaching ? "the leader has not stored this session" : "this node has had no leader"
             return lose("\(cause) for \(detachedTime.wholeSeconds) s")
         }

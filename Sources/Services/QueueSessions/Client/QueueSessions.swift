@@ -129,7 +129,8 @@ package final class QueueSessions {
     /// without pending messages has twice the limit, so that bulk publishers cannot shut it out.
     func hasMemory(for session: QueueSession, isIdle: Bool) -> Bool {
         let limit = maximumBytes * (isIdle ? 2 : 1)
-        // The rule of `ResourceLimits`. It holds for the anonymous user too, because this memory only makes them wait.
+        // As in `ResourceLimits`: once half of the memory is used, a user may hold only as much as is still free. Here
+        // that applies to the anonymous user too, because a publish over the limit only waits, and does not fail.
         if pendingBytes < limit / 2 || session.usage.bytes < limit - pendingBytes - 1 { return true }
         if !session.awaitsMemory { awaitingMemory.append(session) }
         session.awaitsMemory = true
@@ -183,7 +184,8 @@ package final class QueueSessions {
         hasFreedMemory = false
     }
 
-    /// Blocks the sessions that wait for memory while disks are low. Their acks can then pass, and free space.
+    /// While disks are low, reports the sessions that wait for memory as blocked. Their acks can then overtake their
+    /// waiting publishes, and free disk space.
     private func blockAwaitingMemory() {
         let isDiskLow = byID.values.contains { $0.ownBlockReason == .lowDisk }
         for session in awaitingMemory where session.isBlockedByOthers != isDiskLow {

@@ -24,7 +24,7 @@ final class LeaderChannel {
     let sharedPrefetch = SharedPrefetch()
     /// Whether an operation has failed. The channel then ignores all operations but its end.
     var hasFailed = false
-    /// Number of the last publish that gets a nack, until the client's node knows that.
+    /// Operation number of the last refused publish; nil once the client's node has sent `resettle` for it.
     var unknownRefusal: UInt64?
     private(set) var isClosed = false
     private var lastTag: UInt64 = 0
@@ -42,7 +42,8 @@ final class LeaderChannel {
     }
 
     var hasStagedMessages: Bool { !staged.isEmpty }
-    /// Whether settlements have no effect, because they follow a publish that has none.
+    /// Whether acks, rejects and requeues are ignored, because an earlier publish has failed or was refused. Otherwise
+    /// a worker's ack would remove a job whose result was not stored.
     var ignoresSettlements: Bool { hasFailed || unknownRefusal != nil }
     /// Whether a spool can commit the staged messages even if their queues are full.
     var hasPendingLists: Bool { manager.hasPendingLists(for: staged.lazy.map(\.publication)) }

@@ -62,7 +62,7 @@ final class LeaderSession {
     private(set) var isAttached = false
     /// Value of `SessionState.hasClaims`, including a change that is not applied yet.
     var hasClaims = false
-    /// Last sign of life of the session's previous attachment to this leader.
+    /// Value of `lastHeard` of the `LeaderSession` that this one replaces; zero if this leader had none for the client.
     var heardBefore = Instant.zero
     /// Whether the leader ends the session, because its node is unreachable or has restarted.
     var hasExpired = false
@@ -75,7 +75,7 @@ final class LeaderSession {
     private var quantumEnd = 0
     /// Whether the next publish waits for disk space. Other channels' settlements pass it, and free space.
     private var isBlocked = false
-    /// Channels that have a pending publish or settlement while `isBlocked`. Their settlements keep their place.
+    /// Channels whose settlements must not overtake while `isBlocked`, mostly because their own publish is waiting.
     private var blockedChannels: Set<UInt64> = []
     var allowance = ResultAllowance()
     /// Topic number of the queue for whose disk quota the next publish waits.
@@ -120,7 +120,7 @@ final class LeaderSession {
     var server: SessionServer { origin.server }
     var user: Principal { identity.client.principal }
     var isLockedOut: Bool { publisher.permissions.isLockedOut }
-    /// Time of the client's last sign of life. A connection that is closing when it attaches has ended before.
+    /// Time of the client's last sign of life. If it had disconnected before this attachment, that is `heardBefore`.
     var lastHeard: Instant { identity.isClosing ? heardBefore : origin.pipe.lastHeard }
     /// Value of `lastHeard` if the client has gone while its node was out of reach; otherwise nil.
     var absentSince: Instant? { hasExpired || identity.isClosing ? lastHeard : nil }
@@ -252,7 +252,7 @@ final class LeaderSession {
                     if isFromSpool, !channel.hasPendingLists { return .stalled }
                     if let message = channel.undecidedMessage() {
                         if startTransactionWait(for: message) { return .stalled }
-                        // A spool has confirmed its messages already. It waits on for its own user's transactions.
+                        // A spool has confirmed these messages, so it has no timeout for its own user's transactions.
                         if isFromSpool, channel.undecidedMessage(awaiting: user) != nil { return .stalled }
                     }
                     allowance.onPublished(bytes: channel.stagedBytes)
@@ -267,8 +267,8 @@ final class LeaderSession {
         case .limitChannel(let count): channel(entry.channel).limit(to: count)
         case .limitConsumers(let count): channels[entry.channel]?.limitConsumers(to: count)
         case .close(let lastTag, let hasFailed):
-            // The channel has ignored the acks after a failure or a refusal. The node claims those messages until it
-            // learns of that, so no other client may get them yet. The node then ends the channel again.
+            // After a failed or refused publish, the channel ignores acks. Until the node learns of that, it still
+            // claims those messages, so they must not be requeued yet. The node then sends `close` again.
             guard hasFailed || channels[entry.channel]?.ignoresSettlements != true else { break }
             channels.removeValue(forKey: entry.channel)?.close(lastSeenTag: lastTag)
         case .request(let request):

@@ -13,7 +13,8 @@ package final class SessionServer {
     private static let maximumEndsPerTick = 1_000
     /// Number of busy sessions that one turn of the event loop serves at most.
     private static let quantaPerTurn = 16
-    /// Smallest quantum, in steps. A session must get beyond the fixed cost of an operation.
+    /// Smallest quantum: the steps of work that a session may do before the next one is served. It must exceed the
+    /// fixed cost of an operation, or the session would make no progress.
     private static let minimumQuantum = 200
 
     let node: Node
@@ -36,7 +37,8 @@ package final class SessionServer {
     private var fresh = Deque<LeaderSession>()
     /// Sessions that have operations left after a quantum, in round-robin order.
     private var ready = Deque<LeaderSession>()
-    /// Steps by which the work for `fresh` sessions exceeds that for the `ready` ones which they have passed.
+    /// Steps spent on `fresh` sessions minus those spent on `ready` ones, while some session is `ready`; at least 0.
+    /// When this reaches half of a turn's budget, a `ready` session goes next.
     private var freshLead = 0
     /// Sessions that are tried again in the next turn of the event loop.
     private var stalled: [LeaderSession] = []
@@ -237,8 +239,9 @@ package final class SessionServer {
 
     private func endAbsentSessions(_ manager: QueueManager) {
         guard !absent.isEmpty else { return }
-        // Messages wait for the consumers of a dead process, so their sessions end at once. Nothing waits for a
-        // publisher. Its session keeps its time, because a firewall can refuse connections, too.
+        // If a node's process is known to be dead, its sessions with claims end at once, so that their unacked messages
+        // are redelivered. A session that only publishes holds nothing up, so it keeps its full timeout. The process
+        // may be alive after all: a firewall can refuse connections, too.
         let due = absent.compactMap { client, end in
             end <= clock || node.isDead(session: client) && broker.sessions[client]?.hasClaims == true
                 ? client : nil

@@ -18,8 +18,9 @@ package enum SessionCommand: Equatable {
     /// The client has taken this many bytes of the messages that `get` requests have returned.
     case fetched(Int64)
 
-    /// Size of the returned messages that the client has not taken, from which `get` requests wait. Otherwise each
-    /// channel could make its node buffer a message of the maximum size.
+    /// Limit in bytes for the messages that `get` requests have returned and the client has not read yet. At this
+    /// limit, further `get` requests wait. Otherwise each channel could make its node buffer a message of the maximum
+    /// size.
     static var maximumFetchedBytes: Int { 1 << 20 }
 
     /// Approximate size in bytes, for flow control.

@@ -6,15 +6,21 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// Checks the backups and the remote segments of all clusters that share a bucket. `Testing/Simulator.md` explains the
-/// rules.
+/// Checks the backups and the remote segments of all clusters that share a bucket. Violations name the rules of
+/// `Testing/Simulator.md`, in short:
+///
+/// - O1: A restore gives the state after a committed entry, or names what is missing.
+/// - O2: Every entry from the oldest kept base backup through `BackupTimeline.mark` can be restored.
+/// - O3: Every live offset is in the log or in a remote segment that the bucket has.
+/// - O4: An object never gets other contents, and a cluster deletes nothing that its log relies on.
+/// - O6: Once the bucket works again, all entries become restorable, and unneeded remote segments are deleted.
 final class BackupCheck {
     /// The known state of one cluster.
     struct Site {
         fileprivate(set) var log = CommittedLog()
         /// State of the backup after the last entry of `log`.
         fileprivate(set) var timeline: BackupTimeline?
-        /// Breaks of the backup for which a fault has given a reason.
+        /// Kinds of breaks in the backup that an injected fault explains. Any other break violates O2.
         var excused: Set<BackupTimeline.Break> = []
         /// Timelines that this cluster has begun.
         fileprivate var own: Set<TimelineID> = []

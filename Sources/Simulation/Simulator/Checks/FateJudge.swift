@@ -97,7 +97,8 @@ struct FateJudge {
 
     mutating func onClosed(_ channel: Int) { unclosedChannels[channel] = nil }
 
-    /// Records that an operator sends a policy. One in an import is not replaceable, because it may wait for long.
+    /// Records that an operator sends a policy. Pass `isReplaceable: false` for a policy in an import: the import may
+    /// wait for long, and so take effect after policies that were sent later.
     mutating func onPolicySent(_ definition: FieldTable, isReplaceable: Bool = true) {
         let value = { (key: ByteString) in definition[key]?.integer.map { Int($0) } }
         let limits = Limits(

@@ -33,7 +33,8 @@ final class MixedHistory {
     struct Copy: Hashable, CustomStringConvertible {
         let message: Int
         let home: MixedStore
-        /// Number of moves so far. An odd number means that the copy is a dead letter.
+        /// Number of moves between `home` and a dead-letter queue: 0 for the original, 1 for its dead letter, 2 after a
+        /// redrive, and so on.
         var moves = 0
 
         var description: String { "message \(message) of \(home)" + (moves > 0 ? " after \(moves) moves" : "") }
@@ -63,7 +64,8 @@ final class MixedHistory {
         var mayLackCopies = false
     }
 
-    /// The way of a message from one of its queues. The numbers are values of `Copy.moves`.
+    /// What clients have seen of one message in one queue, through all its dead-letterings and redrives. The sets hold
+    /// values of `Copy.moves`: `acked == [1]` means that the message was acked as a dead letter.
     private struct Journey {
         /// Highest number of moves that a client has seen, and the logical time at which it first did.
         var moves = (count: 0, since: 0)
@@ -143,7 +145,7 @@ final class MixedHistory {
         }
     }
 
-    /// Pairs of features that have met on a message that a client has seen.
+    /// Pairs of features that were both involved in the same message, among the messages that a client has seen.
     var pairs: Set<FeaturePair> {
         let sets = Set(zip(messages, outcomes).filter(\.1.isSeen).map(\.0.features))
         return Set(
@@ -207,14 +209,15 @@ final class MixedHistory {
         return nil
     }
 
-    /// Whether an open Kafka transaction may have the message's id. The broker refuses a message that waits too long
-    /// for its end, and a full queue keeps transactions open.
+    /// Whether an open Kafka transaction may contain a message with the same deduplication id. This message then waits
+    /// for the transaction to end, and is refused if that takes too long. A full queue keeps transactions open.
     private func mayAwaitTransaction(_ number: Int) -> Bool {
         !plan.deduplicated.isEmpty
             && messages.contains { $0.id == messages[number].id && $0.features.contains(.kafkaTransaction) }
     }
 
-    /// Checks a dead letter of the spool. Only a full queue can refuse a mixed message, and that is no reason for one.
+    /// Returns the violation for a message that the spool has dead-lettered. That is always wrong here: only a full
+    /// queue can refuse these messages, and the spool must then wait for room.
     func keepInSpool(_ number: Int) -> String? {
         "Q13: message \(number) is a dead letter of the spool, but must wait for room in \(messages[number].targets)"
     }
@@ -393,7 +396,7 @@ final class MixedHistory {
         !plan.has(.deadLetters) && judges[copy.home]?.mayBeDropped(copy.message) == true
     }
 
-    /// Checks that a message that was in a queue has ended by a consumer's word or by a limit.
+    /// Checks that a message that was in a queue was finally acked or rejected by a consumer, or dropped by a limit.
     private func checkEnd(of original: Copy) -> String? {
         guard let journey = journeys[original] else { return nil }
         var last = original

@@ -298,7 +298,8 @@ final class QueueHistory {
         if !isRedelivered, isKnown || state.hadFirstDelivery {
             return "Q3: \(name(copy)) was delivered before, but is not flagged"
         }
-        // The failure that exceeds the limit is not logged as a count, and its dead letter may have to wait.
+        // Count at most `limit` earlier failures. The leader does not log a count for the failure that exceeds the
+        // limit, and the dead letter may have to wait, so a new leader may deliver the message once more.
         let limit = queues[copy.queue].deliveryLimit ?? .max
         let earlier = min(state.committedFailures.count { $0 < subscription.since }, limit)
         let failures = earlier + state.failures.count { $0 == subscription.channel }

@@ -29,7 +29,7 @@ final class RocketMQGroupHistory {
 
     private let group: RocketMQPlan.Group
     private let messages: RocketMQHistory
-    /// Time after which a node must drop an offset that it could not pass on.
+    /// Time after which a node must drop an offset commit that it could not forward to the leader.
     private let offsetLifetime: UInt64
     private var commits: [RocketMQPartition: [Commit]] = [:]
     /// The values that the replicated offset has had, in order.
@@ -38,7 +38,7 @@ final class RocketMQGroupHistory {
     private var omitted: [(partition: RocketMQPartition, offset: Int64)] = []
     /// The consumer that has last got the lock of each partition, and the time until which it trusts the lock.
     private var locks: [RocketMQPartition: (client: String, end: UInt64)] = [:]
-    /// Number of times that a stored offset went back for a good reason.
+    /// Number of times that a stored offset legally went back, because two commits overlapped in time.
     private(set) var rewinds = 0
 
     init(_ group: RocketMQPlan.Group, messages: RocketMQHistory, offsetLifetime: UInt64) {
@@ -78,8 +78,8 @@ final class RocketMQGroupHistory {
         return nil
     }
 
-    /// Time by which a commit is in some log, or is lost. A node passes a partition's commits on in order, so the
-    /// response to a later one counts, too.
+    /// Latest time at which a commit can still be in flight: by then it is in some node's log, or is lost. A node
+    /// forwards a partition's commits in order, so the response to a later commit on that node counts, too.
     private func end(of commit: Commit, in all: [Commit]) -> UInt64 {
         guard let arrivedAt = commit.arrivedAt else { return 0 }
         let later = all.filter { $0 === commit || $0.machine == commit.machine && $0.arrivedAt ?? 0 > arrivedAt }

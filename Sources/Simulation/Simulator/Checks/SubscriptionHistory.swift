@@ -20,7 +20,7 @@ struct SubscriptionHistory {
         var sent: UInt64 = 0
     }
 
-    /// A request for messages, and its answer.
+    /// A request for messages (a share fetch, a gRPC receive or a POP), and its response.
     struct Take {
         /// Number of the request. Its retries have the same number.
         let token: Int
@@ -176,13 +176,14 @@ private struct MessageLife {
         return (1, "is lost after a redrive")
     }
 
-    /// Number of things that may have settled the message before `time`.
+    /// Number of possible explanations for the message being settled before `time`, such as an accept that was sent, a
+    /// dead letter, a deletion or the group's filter. With 0, it is certainly unsettled.
     private func reasonsToBeSettled(at time: UInt64) -> Int {
-        // After a reset, a node's retry of a successful call is refused.
+        // A refusal after a reset proves nothing: the accept may have succeeded, and only the node's retry failed.
         let tried = acks.count { ack in
             ack.type == .accept && ack.sent < time && ack.answer.map { $0.isValid || $0.time >= end } ?? true
         }
-        // A reset can come before the dead letter of a rejection.
+        // A rejection normally counts through its dead letter, but a reset can come before that is written.
         let rejected = end == .max ? 0 : acks.count { $0.type == .reject && $0.sent < time }
         return tried + rejected + letters.count + (isDeleted || !isWanted ? 1 : 0)
     }
@@ -204,10 +205,11 @@ private struct MessageLife {
         return nil
     }
 
-    /// Checks that there was time for each delivery that no RocketMQ consumer has seen.
+    /// Checks that there was time for each delivery that no RocketMQ consumer has seen. If consumers saw the counts 1
+    /// and 4, deliveries 2 and 3 must fit in between.
     ///
-    /// Lost answers give no bound, because a node repeats a request whenever it connects to a leader. But nobody can
-    /// release an unseen delivery, so it hides the message for its whole invisible time.
+    /// Counting lost responses does not limit such deliveries, because a node retries a request whenever it connects to
+    /// a leader. But nobody can release an unseen delivery, so it hides the message for its whole invisible time.
     private func checkUnseenDeliveries(before letter: SubscriptionHistory.DeadLetter) -> Violation? {
         // The receipt of a repeated request also fits an unseen delivery with the same token.
         if deliveries.contains(where: \.take.isRepeated) { return nil }
@@ -266,7 +268,8 @@ private struct MessageLife {
         return nil
     }
 
-    /// Shortest true duration of a wait. A clock may be fast by a tenth.
+    /// Shortest real time after which a node may consider `time` to have passed. Its clock may run 10 % fast, and after
+    /// an election between the two deliveries, `clockError` applies, too.
     private func shortest(_ time: UInt64, from old: Delivery, to new: Delivery) -> UInt64 {
         let error = 2_000 + time / 10 + (old.take.elections.sent < new.take.elections.received ? history.clockError : 0)
         return time - min(error, time)
@@ -274,7 +277,7 @@ private struct MessageLife {
 
     private func checkDueTime(of old: Delivery) -> Violation? {
         for new in deliveries where new.count > old.count && !isDeleted {
-            // A lock ends with its leader and with its session.
+            // A share consumer loses its lock early if the leader changes or its share session ends.
             if let session = old.take.session {
                 let lastUse = history.deliveries.last { $0.take.session == session }?.take.sent ?? 0
                 if old.take.elections.sent < new.take.elections.received || lastUse < new.take.received { continue }

@@ -16,7 +16,8 @@ class AMQPClient {
         var hasClaims = false
         /// Whether the node has turned on confirms or transactions for channel 1, and that is still open.
         var isSelected = false
-        /// Whether the client may have published without either. An outage need not close its connection then.
+        /// Whether the client may have published without confirms or transactions. The node may then keep the
+        /// connection open beyond `outageTimeout`.
         var hasUnconfirmedPublishes = false
         var isBlocked = false
         var isClosing = false
@@ -94,7 +95,8 @@ class AMQPClient {
     /// Whether the node may close the channel with this code, although the client has done nothing wrong.
     func tolerates(_ code: UInt16) -> Bool { false }
     var keepsChannel: Bool { false }
-    /// Whether the client has no timeout for answers. It leaves only a node whose heartbeats would be missing.
+    /// Whether the client waits for replies without a timeout. It disconnects only from a dead connection, which a real
+    /// client would notice by the missing heartbeats.
     var isPatient: Bool { drewPatience }
     /// Time at which the oldest publish without a confirm was sent, if the node must have read it; in microseconds.
     var unconfirmedSince: UInt64? { nil }
@@ -244,7 +246,8 @@ class AMQPClient {
         return machine.incarnation == socket?.incarnation ? machine.gateways?.proxy.queues.resumedCount : nil
     }
 
-    /// Checks S8, and lets a patient client leave a dead connection. Called at short intervals.
+    /// Checks rule S8: a node without a leader blocks and closes its connections in time. Also disconnects a client
+    /// with `isPatient` from a dead connection. Called at short intervals.
     func checkConnection() {
         guard let socket, let session else { return }
         let now = simulation.now

@@ -28,7 +28,7 @@ final class ClusterOperator {
     private var removed: [Int] = []
     /// Indexes of the machines that have ever been members.
     private var known: [Int]
-    /// Number of entries that the members lacked for which the change was last refused.
+    /// Number of log entries that lagging members still lacked when the leader last refused the change because of them.
     private var missing: UInt64?
     /// Time at which the operator last accepted a possible loss, in microseconds; nil if that has not happened.
     private(set) var lossAcceptedAt: UInt64?
@@ -112,8 +112,9 @@ final class ClusterOperator {
         proceed()
     }
 
-    /// From now on, accepts a possible loss if the awaited nodes are gone for good, and all other members answer.
-    /// Within the fault budget, that loses nothing.
+    /// Starts a check that runs every second. If a node reports a possible loss of entries because it waits for nodes
+    /// that are gone for good, and it can reach all other members, the operator accepts the loss. Nothing is really
+    /// lost as long as only a minority was damaged (`isWithinFaultBudget`).
     func abandonLostNodes() {
         let remaining = simulation.machines.filter { !isGone($0) }
         for machine in remaining {
@@ -131,7 +132,8 @@ final class ClusterOperator {
         simulation.after(1_000_000) { [unowned self] in abandonLostNodes() }
     }
 
-    /// Follows the advice for an old copy that waits beside a leader, for a voter that cannot start any more.
+    /// Unblocks a node that runs from an old copy of its data, and needs the term of a voter that can never start
+    /// again. If the cluster has a leader, the operator removes that voter.
     private func removeLostVoter(awaitedBy machine: Machine) {
         guard isIdle, let replica = machine.node?.replica, replica.raft.isLedElsewhere,
             case .oldCopy(let awaited)? = replica.raft.campaignBlocker,

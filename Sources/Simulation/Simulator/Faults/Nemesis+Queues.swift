@@ -25,7 +25,8 @@ extension Nemesis {
         }
     }
 
-    /// Chooses a client for the fault `cutAtRequest`. Those with exact checks are chosen more often.
+    /// Chooses a client for the fault `cutAtRequest`. A `SteppingClient` is chosen more often, because its checks are
+    /// exact.
     func armCut(in simulation: Simulation) {
         let all = simulation.workload.sessions.connected
         guard !all.isEmpty else { return }
@@ -55,7 +56,7 @@ extension Nemesis {
         // With stalled disks, the link is back before the commit.
         let stalled = random.chance(perMille: 400) ? simulation.machines : []
         for other in stalled { other.stalledUntil = max(other.stalledUntil, simulation.now + duration / 3) }
-        // `Weather` knows only the faults that have a duration.
+        // Register an empty fault for `duration`. Otherwise `Weather` would consider the cluster free of faults.
         scheduleHeal(after: duration, in: simulation) {}
     }
 

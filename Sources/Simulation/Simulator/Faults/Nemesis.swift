@@ -396,7 +396,7 @@ extension Nemesis {
             recordFault(fault, in: simulation, "node \(machine.id) by \(jump) ms")
             machine.clock.wallOffsetMilliseconds += jump
             guard random.chance(perMille: 500) else { return }
-            // This is no lasting fault: with one wrong clock, all nodes are well.
+            // Undo the jump without `scheduleHeal`: one wrong clock harms no node, so it must not count as active.
             simulation.after(random.between(60_000...3_000_000)) { [unowned self] in
                 if isActive { machine.clock.wallOffsetMilliseconds -= jump }
             }

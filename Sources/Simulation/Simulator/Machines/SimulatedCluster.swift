@@ -20,7 +20,7 @@ package final class SimulatedCluster {
     package private(set) var members: [Member] = []
     /// Largest number of steps (units of queue work) that any node has done in one turn so far.
     package var maximumTurnSteps = 0
-    /// Number that the bucket's requests have as their sender, less the `number` of the member.
+    /// Sender id of the first member in requests to the bucket. The other members have the following ids.
     var firstSender = 0
     private let entropy: SeededEntropy
     let id = ClusterID(high: 1, low: 2)

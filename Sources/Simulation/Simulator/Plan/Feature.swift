@@ -1,4 +1,4 @@
-/// Something that a message of the `MixedWorkload` can meet on its way through the broker.
+/// A broker feature or event that can be involved in a message of the `MixedWorkload`. The message then *meets* it.
 package enum Feature: String, CaseIterable, Sendable, CustomStringConvertible {
     // A client of this protocol has sent or received the message. `rocketmq` is the remoting protocol.
     case kafka, amqp, rocketmq, grpc
@@ -63,7 +63,7 @@ package struct FeaturePair: Hashable, Sendable, CustomStringConvertible {
     package enum Obstacle: String, CaseIterable, Sendable {
         case topicAndQueue = "the broker refuses: one feature is only for topics, and the other only for queues"
         case wayOfSending = "the broker refuses, or no request can ask for both: a message is sent in one way"
-        /// Seeds do not draw such a pair. A stored plan shows the fault.
+        /// The pair triggers a known bug, so random plans leave it out. A stored plan reproduces the bug.
         case openFault = "left out until a known fault is fixed"
     }
 
@@ -71,7 +71,7 @@ package struct FeaturePair: Hashable, Sendable, CustomStringConvertible {
         Feature.allCases[(position + 1)...].map { FeaturePair(first: first, second: $0) }
     }
 
-    /// Pairs with a known fault.
+    /// Pairs that trigger a known bug.
     static let open: [FeaturePair] = []
 
     package let first: Feature
@@ -79,7 +79,7 @@ package struct FeaturePair: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "\(first) + \(second)" }
 
-    /// Nil if seeds must bring the features together.
+    /// Reason why no message can meet both features; nil if random runs are expected to cover this pair.
     package var obstacle: Obstacle? {
         if first.needsTopic && second.needsQueue || first.needsQueue && second.needsTopic { return .topicAndQueue }
         // A spool forwards in Kafka's transactions, and refuses the other two.

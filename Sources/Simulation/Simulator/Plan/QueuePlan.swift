@@ -64,7 +64,8 @@ struct QueuePlan: Sendable {
         case wait
         /// An auto-delete queue and an exclusive queue.
         case passing, own
-        /// Queue without consumers. Only aborted records and transaction markers could take it over its length limit.
+        /// Queue without consumers. Its real messages stay within its length limit, so it overflows only if the broker
+        /// wrongly counts aborted records or transaction markers.
         case roomy
         /// Queues that only some runs have. Nobody consumes them before the end, so their shared batches grow old.
         case archive, audit

@@ -46,7 +46,7 @@ package struct SimulationPlan: Sendable {
     // MARK: The cluster
 
     package var machines: Int
-    /// Whether a cluster with rollbacks begins with one voter.
+    /// Whether the cluster starts with one voter and then grows. Only applies with the faults `oldCopy` or `oldImage`.
     private let grows: Bool
     package var settings = NodeSettings()
     package var kafka = KafkaSettings()
@@ -185,7 +185,7 @@ package struct SimulationPlan: Sendable {
         workloads = choices.subset("workloads", of: Workload.allCases) { random in
             Workload.allCases.filter { random.chance(perMille: $0.perMille) }
         }
-        // Both the spool and these applications block, and only one of them can run the simulation.
+        // The spool and the Swift client's applications are both a `BlockingClient`, and a run can have only one.
         if hasSpool { workloads.removeAll { $0 == .swiftClient } }
         // The applications need their own timeouts for groups.
         if workloads.contains(.swiftClient) { workloads.removeAll { $0 == .groups } }
@@ -224,7 +224,7 @@ package struct SimulationPlan: Sendable {
     private mutating func drawFaults(_ choices: PlanChoices) {
         let mix = choices.pickOptional("fault-mix", Array(repeating: nil, count: 24) + FaultMix.allCases)
         let mayLoseWrites = every.relaxed > 0
-        // Limited bandwidth is no fault. I21 can be checked only in runs without faults.
+        // Some runs with limited bandwidth get no faults, to check I21: slow links alone must not cause a failover.
         let isFaultless = choices.flag("thin-links-alone", perMille: 250) && bandwidth != nil
         faults = choices.subset("faults", of: FaultClass.injected) { random in
             if isFaultless { return [] }
@@ -322,10 +322,11 @@ package struct SimulationPlan: Sendable {
         // So few that some consumers get no fetch session.
         kafka.maximumSessionPartitions = 8
         gateways.sessionTimeouts = sessions.timeouts
-        // The mixed history takes each nack for a full queue, so its publishes outwait all Kafka transactions.
+        // `MixedHistory` assumes that a nack means a full queue. So a publish that waits for an open Kafka transaction
+        // with the same message id must not time out.
         if mixed.has(.deduplication) { gateways.sessionTimeouts.undecided = .hours(1) }
-        // A node holds the frames that came during a transfer until it stops waiting for a leader. As with the real
-        // timeouts, that must come before it nacks and blocks.
+        // A node holds frames that arrive during a leadership transfer for up to `leaderWaitMilliseconds`. As with the
+        // real timeouts, that wait must end before the node nacks publishes and blocks the connection.
         let block = Int(sessions.timeouts.block.wholeMilliseconds)
         if block <= gateways.leaderWaitMilliseconds { gateways.leaderWaitMilliseconds = block / 2 }
         gateways.outageTimeout = .milliseconds(choices.pick("outage-ms", [1_100, 2_000, 3_000]))
@@ -334,7 +335,7 @@ package struct SimulationPlan: Sendable {
     }
 }
 
-/// A few faults with which a run has no others. Some rules can be checked only in such calm runs.
+/// A small set of faults that a run uses instead of a random selection. Some rules can be checked only in such runs.
 private enum FaultMix: CaseIterable {
     /// Most AMQP connections outlive these faults.
     case mild

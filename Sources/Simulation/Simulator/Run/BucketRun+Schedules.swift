@@ -52,7 +52,8 @@ extension BucketRun {
         }
     }
 
-    /// The leader freezes as it begins a sweep. It goes on listing when its successor has stored a base backup.
+    /// The leader is paused as it starts to list the bucket for a sweep (the deletion of unneeded objects). It resumes
+    /// listing after the next leader has stored a base backup.
     private func deposeSweepingLeader() throws {
         bucket.pageSize = 1
         settings.backup.keepTime = .seconds(10)
@@ -289,7 +290,8 @@ extension BucketRun {
         }
     }
 
-    /// Restores from a timeline that others have changed. The restore may refuse, but must not be wrong.
+    /// Restores from a timeline that a cloned cluster or a lifecycle rule has changed. The restore may fail with an
+    /// error, but must not return wrong data.
     private func restoreOrName(_ target: RestorePoint.Target, from reader: () throws -> BackupReader) throws {
         do {
             _ = try check.restore(target, from: try reader())
@@ -298,7 +300,7 @@ extension BucketRun {
         }
     }
 
-    /// Demands that a restore leaves the choice between clusters to the operator.
+    /// Checks that a restore refuses to choose between two clusters' backups, and asks the operator to pass `flag`.
     private func requireQuestion(_ store: BackupStore, about flag: String) throws {
         do {
             _ = try store.reader()

@@ -4,9 +4,10 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 
-/// Random search over the faults of `cluster/holdfast_cluster/model/voting.m`, with production nodes. The cluster
-/// grows and shrinks between one and three voters. Any node loses its tail or is rolled back, as long as another
-/// member has all committed entries. All copies of a tail may be destroyed once a node has stored its commit.
+/// Random search over the faults of `cluster/holdfast_cluster/model/voting.m`, with production nodes. The cluster grows
+/// and shrinks between one and three voters. Any node may lose the end of its log (its *tail*) or be rolled back to an
+/// older copy of its disk, as long as another member has all committed entries. The last entry may also be damaged on
+/// all nodes at once, if one of them has the newest commit index on disk.
 package final class LostEntriesRun {
     private enum Action: CaseIterable {
         case stop, start, cutLink, freezeLeader, isolate, heal, changeMembers, copy, rollBack, damageTail
@@ -169,7 +170,8 @@ package final class LostEntriesRun {
 
     // MARK: The operator
 
-    /// Takes the next step in the life of a member. A removed node keeps running until its disk is replaced.
+    /// Requests the machine's next membership change: a voter is removed, a learner is promoted, and a non-member is
+    /// added as a learner. A removed node keeps running until its disk is replaced.
     private func changeMembership(of machine: Machine) throws {
         guard let leader = nodes.cluster.leader, !leader.isPaused, let replica = leader.node?.replica,
             replica.raft.lastPosition >= nodes.committed, replica.raft.membershipIndex <= replica.raft.commitIndex
@@ -183,8 +185,8 @@ package final class LostEntriesRun {
         replica.change(change) { [nodes, change] in nodes.log(leader, "\(change)", "\($0)") }
     }
 
-    /// Accepts the loss that a node reports, if the entries are gone. A hasty operator counts only the nodes that
-    /// answer.
+    /// Accepts the loss that a node reports, if the entries are gone. With `isOperatorHasty`, it does so even while
+    /// unreachable nodes may still have them.
     private func acceptLoss() {
         let running = nodes.machines.filter { !$0.isPaused }.compactMap { $0.node?.replica }
         guard let replica = running.first(where: { $0.raft.possibleLoss != nil }), let loss = replica.raft.possibleLoss,
@@ -198,7 +200,8 @@ package final class LostEntriesRun {
 
     // MARK: Availability
 
-    /// Pauses the faults while the rule for a lost tail allows an election. That election must succeed.
+    /// Checks that a lost tail does not block an election: while `mayElectFormerLeader` holds, no new faults are
+    /// injected, and some node must become leader within 300 ticks.
     private func checkAvailability() throws {
         for _ in 0..<300 {
             let isLed = nodes.machines.contains { $0.isLeader && !$0.isPaused }
@@ -225,7 +228,8 @@ package final class LostEntriesRun {
         try perform(.start)
         let isWell = try nodes.run {
             acceptLoss()
-            // A removed node that takes the members for another cluster does not answer, and `peers` still names it.
+            // A removed node may treat the members as another cluster and stop responding, although the setting `peers`
+            // still lists it. Replace its disk.
             for machine in nodes.machines where !nodes.committedMembers.contains(machine.id.rawValue) {
                 if nodes.replicas.contains(where: { $0.isForeign(machine.id) || $0.isExcluded(machine.id) }) {
                     try nodes.replaceDisk(of: machine)

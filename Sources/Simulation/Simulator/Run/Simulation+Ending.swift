@@ -19,8 +19,9 @@ enum Ending: String, CaseIterable, Sendable, CustomStringConvertible {
     var description: String { rawValue }
 }
 
-/// Checks I24 to I26: freeing space always ends, and always works. One producer writes records that stay, and many
-/// more that it deletes again.
+/// Checks the rules I24 to I26 of `Testing/Simulator.md`: without clients the log stops growing (I24), low disks become
+/// free after deletions (I25), and a follower on a slow link catches up (I26). One producer writes records that stay
+/// (`keptPartition`), and many more that it deletes again (`passingPartition`).
 extension Simulation {
     private static let endingTopic: ByteString = "ending"
     private static let keptPartition: UInt32 = 0
@@ -96,7 +97,8 @@ extension Simulation {
 
     // MARK: I25
 
-    /// Sets a reserve that holds a few segments and snapshots, but not always all records that stay.
+    /// Sets `minimumFreeBytes` (the *reserve*), below which a disk counts as low. It has room for a few segments and
+    /// snapshots, but not always for all records that stay.
     private func addWatermark() {
         let snapshot = members.compactMap { $0.node?.replica.log.newestSnapshot?.fileSize }.max() ?? 0
         plan.settings.minimumFreeBytes = 4 * (plan.settings.log.segmentBytes + max(snapshot, 4_096))
@@ -133,7 +135,8 @@ extension Simulation {
         _ = awaitFreeDisks(orFail: "I25: most records are deleted, but disks stay low")
     }
 
-    /// Overwrites some keys of a table that is twice as large as the reserve. The leader may crash while it compacts.
+    /// Overwrites some keys of a compacted topic that is twice as large as the reserve. The leader may crash while it
+    /// compacts.
     private func compactOnLowDisks() {
         let keyCount = 2 * reserveSegments * Self.recordsPerSegment
         let overwritten = networkRandom.pick([1, keyCount / 2, keyCount])

@@ -71,8 +71,8 @@ extension Simulation {
     /// Runs until `pendingReason` returns nil. After `bound` microseconds, reports the last reason as a violation.
     /// Returns false after a violation.
     ///
-    /// The bound begins anew whenever `backlog` is smaller than ever before. A slow disk with tiny reads may need
-    /// longer than the bound for a large backlog. A backlog that stays, or that goes round in a circle, still fails.
+    /// The timeout restarts whenever `backlog` reaches a new minimum, because a slow disk with tiny reads may need
+    /// longer than `bound` for a large backlog. A backlog that stays the same, or only goes up and down, still fails.
     func wait(
         within bound: UInt64 = livenessBound, for pendingReason: () -> String?, backlog: () -> Int? = { nil }
     ) -> Bool {

@@ -21,7 +21,7 @@ package struct HTTPServerSettings {
     /// Whether PUT, DELETE and chunked bodies are served, too. A request is then routed without its body, so that a
     /// login can be checked before `HTTPReply.readBody`.
     package var isExtended = false
-    /// Whether the server opens no port, and waits for `startTLS`.
+    /// Whether the server is for HTTPS. `init` then opens no port; `startTLS` does.
     package var adoptsConnections = false
 
     package init(host: String, port: UInt16) {

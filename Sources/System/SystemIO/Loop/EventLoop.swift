@@ -126,8 +126,9 @@ extension EventLoop {
         return Int(count)
     }
 
-    /// Call this after each read from a socket. The bytes may have been sent after the turn began, and a message with
-    /// an older timestamp would end its delay early. `now` stays, so that no timeout ends while other input is unread.
+    /// Call this after each read from a socket. The bytes may have been sent after the turn began, and a delayed
+    /// message stamped with the turn's start would be delivered too early. `now` is not advanced, so that no timeout
+    /// expires while other input is still unread.
     func updateInputTime() {
         inputTime = currentTime
         wallMilliseconds = holdfast_wall_milliseconds()

@@ -16,7 +16,8 @@ package final class PeerLinks: Transport {
     package var deliver: ((TransportEvent) -> Void)?
     /// Called for each problem with a link. The problem is also logged.
     package var report: ((PeerReport) -> Void)?
-    /// Returns the answer to a frame of an empty node that has proved the key; nil for no answer.
+    /// Returns the response to a frame from an authenticated node that has an empty data directory, and is looking for
+    /// a cluster; nil to send none.
     package var onInquiry: ((ByteSlice, NodeID) -> ByteSlice?)?
 
     let loop: EventLoop
@@ -32,8 +33,9 @@ package final class PeerLinks: Transport {
     private(set) var links: [NodeID: PeerLink] = [:]
     private var refusals = RefusalLogFilter()
     private var isShutDown = false
-    /// Time until which this process may be the clone of a running node. It ends early once all peers have accepted the
-    /// process, and only then if one has refused it.
+    /// End of the *probation*: the first seconds, in which this process may turn out to be a clone of a running node (a
+    /// second process with the same node id). Probation ends early once all peers have accepted this process. If a peer
+    /// refuses it as a second process meanwhile, probation lasts until all peers have accepted it.
     private var probationEnd: Instant
     /// Peers whose frames this node drops, as a broken network would. Only `setCuts` changes it.
     package private(set) var cuts: Set<NodeID> = []
@@ -86,7 +88,8 @@ package final class PeerLinks: Transport {
         }
     }
 
-    /// Connects at once to the peers that normally open the link. A new process so learns early which of them run.
+    /// Connects at once to the peers that would normally connect to this node, so that a new process learns early which
+    /// of them are running.
     package func probePeers() {
         for link in links.values where !dials(link) { dial(link) }
     }
@@ -390,14 +393,15 @@ extension PeerLinks {
 // MARK: - Sessions
 
 extension PeerLinks {
-    /// Time for which a refused process is reported. It dials again several times within that.
+    /// Time for which `secondProcesses` lists a refused process. If it still runs, it dials several times in this time.
     private static let secondProcessMemory = Duration.seconds(15)
     private static let probation = Duration.seconds(5)
     private static let secondProcessPrefix = "another process is running as node"
     private static let yieldReason = "this process may be a clone: a third node has a link to another one with its id"
 
-    /// Whether this new process leaves `peer` to the process that another peer prefers. If each of the two had a link,
-    /// both could form a majority.
+    /// Whether this process, which is still on probation, must not have a link to `peer`. Example: node 2 has refused
+    /// this process because it has a link to another process with id 1. This one then stays away from node 3, too.
+    /// Otherwise each of the two processes could form a majority, one with node 2 and one with node 3.
     private func yieldsLink(to peer: NodeID) -> Bool {
         loop.now < probationEnd && links[peer]?.prefersOtherProcess != true
             && links.values.contains(where: \.prefersOtherProcess)

@@ -15,7 +15,8 @@ package struct PeerAddress: Sendable, Equatable {
 }
 
 package struct PeerLinksSettings: Sendable {
-    /// Cluster id of a node with an empty directory. Its links only carry its inquiries, and the answers.
+    /// Placeholder cluster id of a node with an empty data directory. Such a node uses its links only to look for a
+    /// cluster (see `PeerLinks.onInquiry`).
     package static let noCluster = ByteSlice(utf8: "holdfast-inquiry")
 
     package let localID: NodeID
@@ -37,8 +38,8 @@ package struct PeerLinksSettings: Sendable {
     /// Time without a link after which the node with the higher id also dials. Normally only the node with the lower id
     /// dials, but it never dials a removed node. A removed node must therefore dial to learn of its removal.
     package var reverseDialDelay = Duration.seconds(5)
-    /// Time after the loss of a link at which the node with the higher id dials once. A running peer has dialled by
-    /// then, and no election has ended yet.
+    /// Time after the loss of a link at which the node with the higher id dials once, to learn whether the peer's
+    /// process has exited. It is long enough for a running peer to reconnect first, and shorter than an election.
     package var probeDelay = Duration.milliseconds(200)
     /// Maximum number of links to non-members: nodes that were removed from the cluster or have not joined it yet.
     package var maximumNonMembers = 32

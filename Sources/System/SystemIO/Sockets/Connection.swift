@@ -163,8 +163,8 @@ extension Connection {
         loop.soon { if self.claimTurn() { self.deliverFrames() } }
     }
 
-    /// Keeps output in the queue while the kernel has `bytes` that it has not sent yet. From now on, `close`
-    /// also drops the kernel's unsent bytes, so that the other side gets only `transmittedBytes`.
+    /// Limits the unsent data in the kernel to about `bytes`; further output stays in this connection's queue. From now
+    /// on, `close` also drops the kernel's unsent bytes, so that the other side gets only `transmittedBytes`.
     package func limitUnsent(to bytes: Int32) {
         guard isOpen, transmitted == nil else { return }
         transmitted = 0
@@ -265,7 +265,7 @@ extension Connection {
         var wanted: Readiness = []
         if deliversInput ? !isInputBlocked && !isPostponed : state == .lingering { wanted.insert(.readable) }
         if isBlocked { wanted.insert(.writable) }
-        // A reset is reported whatever the interest is. With edges it is reported only once.
+        // epoll reports a reset even with an empty interest set. Edge-triggered mode reports it only once.
         if closing.isReset, wanted.isEmpty { wanted = .edges }
         guard wanted != interest else { return }
         interest = wanted

@@ -132,7 +132,8 @@ package final class TLSContext: Sendable {
         return (owner.context, owner)
     }
 
-    /// Reads the files again if they have changed. Files that would stop new connections replace no working ones.
+    /// Reads the files again if they have changed. Keeps the old settings if they work and the new ones would make
+    /// handshakes fail, as with an expired certificate.
     func reload(isForced: Bool, _ logger: LineLogger) {
         files.check(isForced: isForced, logger) {
             let old = current

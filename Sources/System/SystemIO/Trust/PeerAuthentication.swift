@@ -28,7 +28,7 @@ struct PeerAuthentication {
     /// Common name in the other side's certificate; nil without TLS.
     private let certifiedName: String?
     private var phase = Phase.awaitingHello
-    /// Whether an empty node has opened the connection, to ask for a cluster.
+    /// Whether the connection comes from a node with an empty data directory that is looking for a cluster.
     private(set) var isInquiry = false
     /// Random id of the other side's process; empty until its nonce has arrived.
     private(set) var processID = ByteSlice.empty

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 NOT_STORED, NOT_PROCESSED, UNPLACED = "never reached the log", "stored, but never processed", "at an unknown place"
 SKIPPED, DUPLICATED = "skipped as a duplicate, but never processed", "processed more than once"
-# Moments of the checkpoints
+# Steps of a consumer fault at which `History.checkpoints` are recorded
 WORKING, JOINED, SHUT_DOWN = "working", "joined", "shut down"
 
 
@@ -49,7 +49,7 @@ class Verdict:
     # None if the messages do not contain their ids as plain text
     stored: int | None
     processed: int
-    # Lost ids, by place
+    # Lost ids, by where they were lost: NOT_STORED, NOT_PROCESSED, SKIPPED or UNPLACED
     losses: dict[str, list[str]]
     # Ids that are not processed, but may still be
     pending: list[str]
@@ -77,7 +77,8 @@ def judge(history: History) -> Verdict:
     stored, unacked = set(history.stored), set(history.unacked)
     sent = list(first_times(history.sent))
     sent = sent[next((index for index, id_ in enumerate(sent) if id_ in done), len(sent)) :]
-    # A processed message was stored. If the search has missed one, it proves nothing about the others.
+    # Every processed id must have been stored. If the search of the cluster has missed one, `stored` is unreliable, and
+    # cannot tell where the other ids were lost.
     can_place = all(id_ in stored for id_ in sent if id_ in done)
     # An id counts as lost only if a later one has overtaken it. Otherwise a program may just be stuck.
     last_done = max((index for index, id_ in enumerate(sent + history.later) if id_ in done), default=-1)

@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Verified blocks and indexes of remote segments. They never become stale, because a name never gets other bytes.
+/// Caches verified blocks and indexes of remote segments. They never become stale, because the objects are immutable.
 ///
 /// With more readers than blocks, a plain LRU cache would evict each block before its reader returns. So a block is
 /// *kept* for a while, and further downloads wait for memory:
@@ -49,7 +49,7 @@ final class RemoteSegmentCache {
 
     /// Time after which an unused block is freed, although nobody needs its memory.
     private static let lifetime = Duration.seconds(60)
-    /// Number of blocks from which unused ones are evicted, however small they are.
+    /// Once this many blocks are cached, unused ones are evicted, however small they are.
     private static let maximumBlocks = 4_096
     /// Number of indexes that fit, however large they are.
     private static let minimumIndexes = 8
@@ -139,8 +139,8 @@ final class RemoteSegmentCache {
         return true
     }
 
-    /// Reserves the memory for a block. Returns false if too many blocks are kept. A block that no reader wants yet
-    /// leaves a quarter of the memory to others.
+    /// Reserves the memory for a block. Returns false if too many blocks are kept. A read-ahead (`isAhead`) must leave
+    /// a quarter of the memory for blocks that readers are waiting for.
     func reserve(_ piece: RemoteSegmentPiece, isAhead: Bool, now: Instant) -> Bool {
         let size = piece.extent.count
         // Reading ahead must not evict the unread bytes of a slow reader.
@@ -151,7 +151,8 @@ final class RemoteSegmentCache {
         let limit = isAhead ? settings.cacheBytes / 4 * 3 : settings.cacheBytes
         // A block that is larger than the cache must be readable, too.
         guard keptBytes + size <= limit || keptBytes == 0 && !isAhead else { return false }
-        // A stream uses its memory again: the page faults of fresh memory cost as much as the download.
+        // Free fully read blocks early, so that a sequential reader reuses their memory. Page faults in fresh memory
+        // cost as much as the download.
         if isAhead {
             removeBlocks { $0.isReadToEnd && $0.keptUntil < now && blockBytes + size > settings.cacheBytes / 2 }
         }
@@ -186,8 +187,8 @@ final class RemoteSegmentCache {
     /// The body of a block, with the unverified bytes at its end; nil if it is not cached.
     func body(of piece: RemoteSegmentPiece) -> ByteSlice? { blocks[piece]?.bytes.body }
 
-    /// Verified bytes of a block; nil if it is not cached. `isStreamed` tells that so much was read that the next
-    /// blocks will be wanted, too.
+    /// Verified bytes of a block; nil if it is not cached. `isStreamed` is true once more than a quarter of the block's
+    /// size has been served, so that it is worth reading ahead.
     func read(_ extent: Range<Int>, in piece: RemoteSegmentPiece, now: Instant) -> (bytes: ByteSlice, isStreamed: Bool)?
     {
         let start = piece.extent.lowerBound
@@ -217,7 +218,7 @@ final class RemoteSegmentCache {
         loans.removeAll { !$0.isLent }
     }
 
-    /// Whether a block is no longer kept, and the read after its last `touch` has had its time.
+    /// Whether a block is no longer kept, after a short grace period for the read that follows a `touch`.
     private func isIdle(_ block: Block, now: Instant) -> Bool {
         min(block.keptUntil + settings.keepTime / 20, block.loadedAt + settings.keepTime * 10) < now
     }

@@ -1,8 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// The part of a remote segment that one GET downloads: its index, or a block of its rows. A search has a block of one
-/// row.
+/// The part of a remote segment that one GET downloads: its index, or a block of its rows. A row is a few adjacent
+/// batches with one checksum (`RemoteSegmentIndex.Row`). A search downloads a block of a single row.
 struct RemoteSegmentPiece: Hashable, Sendable {
     let key: PartitionKey
     let segment: RemoteSegment
@@ -20,9 +20,10 @@ extension RemoteSegmentPiece {
 
 /// The index of a remote segment in memory. It divides the segment into blocks.
 ///
-/// Stores keep an object in chunks. SeaweedFS needs three times as long for ranges that cut its chunks. So a block
-/// reaches to a multiple of `blockBytes`, and its last bytes are the beginning of the next block's first row. The next
-/// block takes them from there, and its GET begins at the multiple. A block that has shrunk ends with its last row.
+/// Object stores keep an object in chunks, and SeaweedFS takes three times as long for ranges that are not aligned with
+/// them. So a block ends at a multiple of `blockBytes`, even in the middle of a row. For example, with 1,000-byte
+/// blocks, the row at 900..<1,100 belongs to the second block. That block copies 900..<1,000 from the first one, and
+/// its own GET starts at 1,000. If `blockBytes` has been reduced, each block ends with its last row instead.
 final class CachedRemoteSegmentIndex {
     let piece: RemoteSegmentPiece
     let index: RemoteSegmentIndex
@@ -79,7 +80,7 @@ final class CachedRemoteSegmentIndex {
 
 /// The bytes of a block, as they have arrived.
 struct BlockBytes: Sendable {
-    /// The beginning of the first row, if the block before has brought it.
+    /// The start of the first row, if it was downloaded with the previous block; otherwise empty.
     let head: ByteSlice
     let body: ByteSlice
 

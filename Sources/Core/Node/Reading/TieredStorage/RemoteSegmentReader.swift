@@ -32,7 +32,8 @@ package final class RemoteSegmentReader {
         var wantedAt: Instant
         /// An offset whose block is wanted once this index has arrived.
         var nextOffset: Int64?
-        /// Oldest first. A waiter that has also waited for the index may expire as late as the one before it.
+        /// Oldest first. Only the first deadline is checked, so a waiter that has already spent time waiting for the
+        /// index may time out as late as the waiter before it.
         var waiters = Deque<(deadline: Instant, respond: (Bool) -> Void)>()
         /// The parts of a running download that have arrived; see `BlockBytes`.
         var head: Result<ByteSlice, ObjectStoreError>?
@@ -61,7 +62,7 @@ package final class RemoteSegmentReader {
     private var downloads: [RemoteSegmentPiece: Download] = [:]
     /// The values of `downloads`, oldest first.
     private var order: [Download] = []
-    /// For each topic with downloads: their number, and the topic's place in the round. The lowest place is next.
+    /// For each topic with downloads: their number, and the topic's round-robin position. The lowest position is next.
     private var topics: [UInt32: (count: Int, place: UInt64)] = [:]
     private var lastPlace: UInt64 = 0
     /// The topic of each open GET.
@@ -88,7 +89,7 @@ package final class RemoteSegmentReader {
 
     // MARK: Status
 
-    /// Error of a download that has not succeeded since. It ends, too, when the remote segment's records are deleted.
+    /// Error of a failed download. Cleared when a retry succeeds, or when the remote segment's records are deleted.
     package var failure: ObjectStoreError? { fault?.error }
 
     /// An error that needs an operator: a refusal, a missing or damaged remote segment, or a failure that has lasted
@@ -270,8 +271,9 @@ package final class RemoteSegmentReader {
 
     // MARK: Downloading
 
-    /// Starts the oldest downloads of the topics with the fewest open GETs. These topics take turns, because memory may
-    /// allow only one GET at a time. Indexes and blocks have separate memory, so they pass each other.
+    /// Starts queued downloads: first those of the topics with the fewest GETs in flight, oldest first. Ties between
+    /// topics go round-robin, because memory may allow only one GET at a time. Indexes and blocks have separate memory
+    /// limits, so a block that waits for memory does not delay an index, or vice versa.
     private func startQueued() {
         var hasMemory = (forIndex: true, forBlock: true)
         while running.count < settings.requests {
@@ -289,8 +291,8 @@ package final class RemoteSegmentReader {
         }
     }
 
-    /// Failed downloads give up their indexes if necessary. Otherwise damaged remote segments could keep all others
-    /// out.
+    /// Reserves memory for an index. If there is none, drops failed block downloads, which pin their indexes in the
+    /// cache. Otherwise the indexes of damaged remote segments could fill it.
     private func reserveIndex(_ piece: RemoteSegmentPiece) -> Bool {
         if cache.reserveIndex(piece, now: context.clock.now) { return true }
         let failed = order.filter { $0.index != nil && !$0.isQueued && !$0.isRunning && $0 !== fault?.download }

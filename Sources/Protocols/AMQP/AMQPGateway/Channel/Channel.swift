@@ -26,7 +26,7 @@ final class Channel {
     let number: UInt16
     let session: AMQPSession
     let queueSession: QueueSession
-    /// The channel's way to the queues.
+    /// This channel's part of `queueSession`. Publishes, acks and requests to the queues go through it.
     let queues: QueueChannel
     let host: ByteString
     private(set) var state = State.open
@@ -252,8 +252,9 @@ final class Channel {
         }
     }
 
-    /// Stops all output, because the connection closes. Publishes cannot pass an open request, so such a channel does
-    /// not drain.
+    /// Stops all output, because the connection closes. With `keepsPublishes`, a channel without confirms or
+    /// transactions still stores the publishes that arrive (`isDraining`). A channel that waits for a request to the
+    /// leader does not, because its publishes must not overtake that request.
     func beginDrain(keepsPublishes: Bool) {
         isDraining = keepsPublishes && state == .open && isUnconfirmed && openRequests == 0
         takesDeliveries = false

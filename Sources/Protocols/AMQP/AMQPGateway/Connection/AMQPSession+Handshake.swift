@@ -249,7 +249,7 @@ extension AMQPSession {
 
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
         parameters.host = host
-        // Other nodes check the name in `onOpened`, when they know the newest virtual hosts.
+        // A cluster node checks the name later, in `onOpened`, when it knows the newest virtual hosts.
         if gateway.settings.isSpool { try rules.checkVirtualHost() }
         let outbox = gateway.settings.isSpool ? Outbox.name(of: host) : nil
         // A spool that has just started may not have created its outbox yet. Try again later.

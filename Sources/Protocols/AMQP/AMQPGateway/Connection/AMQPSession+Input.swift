@@ -136,7 +136,7 @@ extension AMQPSession {
         do {
             try channel.handle(frame)
         } catch {
-            // The channel's end counts an unfinished message.
+            // Count the failed publish as discarded. If `incoming` is set, `Channel.end` counts it instead.
             if currentMethod == Channel.publishID, channel.incoming == nil { channel.onDiscarded(1) }
             channel.fail(error, method: currentMethod)
         }

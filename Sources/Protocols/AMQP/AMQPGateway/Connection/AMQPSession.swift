@@ -30,7 +30,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var parameters = ConnectionParameters()
     /// Handshake with a client of AMQP 1.0; nil for other clients. The phase stays `awaitsHeader` meanwhile.
     var refusal: Version1Refusal?
-    /// The connection's way to the queues; nil before `connection.open`, and after the connection has ended.
+    /// Session through which the channels use the queues; nil before `connection.open`, and after the connection ends.
     var queueSession: QueueSession?
     /// Whether the client waits for `connection.close-ok`.
     private var awaitsCloseOk = false
@@ -45,7 +45,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var unconfirmedChannels: Set<UInt16> = []
     /// Whether a publish without a confirm has arrived after the connection began to close.
     var hasLatePublishes = false
-    /// Value of `ClientSummary.receivedBytes` up to which a closing connection may exceed its window.
+    /// Value of `ClientSummary.receivedBytes` up to which a closing connection accepts publishes even if `queueSession`
+    /// has no capacity. Beyond it, such a connection is aborted.
     var drainEnd = 0
     var heartbeats = Heartbeats()
     /// Time until the link is closed, in milliseconds; nil while the connection is open.
@@ -132,7 +133,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
 
     /// Whether the link of a paused session must stop reading.
     private var hasEnoughInput: Bool {
-        // The end of the socket's input drops the frames that wait. So the link must not read that far yet.
+        // If the link read on and found EOF, the buffered frames would be dropped. So stop until they are handled.
         let hasPendingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
         return hasPendingFrames || input.bufferedBytes >= (link.mustLogIn ? bytesBeforeLogin : Self.readAhead)
     }

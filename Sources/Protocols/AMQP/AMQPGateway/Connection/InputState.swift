@@ -39,7 +39,7 @@ struct InputState {
     private(set) var deferredBytes = 0
     /// Number of publishes, acks, nacks and rejects in `deferred`, by channel. No ack of that channel may pass them.
     private(set) var orderedCounts: [UInt16: Int] = [:]
-    /// Channels that have deferred another method than those since `deferred` was last empty.
+    /// Channels that have deferred a method other than a publish, ack, nack or reject since `deferred` was last empty.
     private(set) var channelsWithDeferredMethods: Set<UInt16> = []
 
     /// Whether no channel may go on.

@@ -55,8 +55,8 @@ extension Permissions {
         ApiError(.topicAuthorizationFailed, lack(of: "\(operation)", on: "the topic"))
     }
 
-    /// Error code if a producer id belongs to another user. The code is `unknown` if this node knows no owner. That
-    /// code must be retriable, because a deposed leader lacks the newest owners.
+    /// Nil if the client may use the producer id. Returns `foreign` if the id belongs to another user, and `unknown` if
+    /// this node knows no owner. `unknown` must be retriable, because a deposed leader lacks the newest owners.
     func refusal(ofProducer id: Int64, foreign: KafkaErrorCode, unknown: KafkaErrorCode) -> KafkaErrorCode? {
         if id < 0 { return nil }
         return switch access(toProducer: id) {
@@ -116,8 +116,8 @@ extension Grant {
 }
 
 extension AclResourceType {
-    /// Error if no group or transaction can have so long a name. Every request checks a permission on each name that it
-    /// uses, even without access rules, so that check refuses such a name, too.
+    /// Error if a group name or a transactional id is too long. The permission checks include this, because every
+    /// request runs them on each name that it uses, even without access rules.
     fileprivate func lengthError(of name: ByteString) -> ApiError? {
         switch self {
         case .group: NameKind.group.refusal(of: name).map { ApiError(.invalidGroupId, $0) }

@@ -65,9 +65,9 @@ extension KafkaSession {
             && replica.leaderID == nil
     }
 
-    /// Whether the client has connected to this node without a leader, to find its coordinator. Its request then waits
-    /// until the ports close. After an earlier error, kafka-go would return here to leave its group. That would fail,
-    /// and its partitions would be blocked until its session expires.
+    /// Whether this is a FindCoordinator on a connection that was opened after this node lost its leader. The request
+    /// is then held until there is a leader or the ports close. If it failed sooner, kafka-go would reconnect to this
+    /// node to leave its group. That would fail too, and its partitions would be blocked until its session expires.
     func wouldReturn(_ header: KafkaRequestHeader) -> Bool {
         header.apiKey == .findCoordinator && gateway.hub.now - link.openedAt <= gateway.hub.timeWithoutLeader
     }

@@ -148,7 +148,7 @@ struct FetchReader {
         defer {
             if result.error.isError { leaveToLeader(partition, &result) }
             hasError = hasError || result.error.isError || result.redirect >= 0
-            // This error does not end the wait: the download may yet succeed, and clients would ask again at once.
+            // Set after `hasError`, so the long poll goes on: the download may yet succeed, and clients retry at once.
             if bucket == .failed { result.error = .kafkaStorageError }
             awaitsBucket = awaitsBucket || bucket != .ready
             found.append(result)
@@ -306,7 +306,8 @@ struct FetchReader {
         found[cut.partition].ranges = cut.range..<cut.range
     }
 
-    /// Filters for the partitions that may have empty batches in a row. Call this after the cuts.
+    /// An `EmptyBatchFilter` for each partition that may have consecutive empty batches. Read this once `cuts` is
+    /// empty.
     var emptyBatchFilters: [EmptyBatchFilter] {
         withEmptyBatches.compactMap { position in
             let result = found[position]
@@ -333,7 +334,8 @@ struct FetchReader {
         return hasContent
     }
 
-    /// The request for what follows the ranges found; nil if they reach the end of their partitions.
+    /// Copy of `request` with its fetch offsets moved past the ranges found, to skip a run of empty batches. Nil if the
+    /// ranges reach the end of their partitions.
     func continuation(of request: FetchRequest) -> FetchRequest? {
         var next = request
         var hasMore = false

@@ -33,17 +33,18 @@ enum FetchRoute: Equatable {
 /// A follower with a rack keeps asking the leader for its applied index. Once the follower has applied that index, it
 /// has all that the leader had at the time of the call.
 final class FollowerReads {
-    /// Age of its state from which a follower sends consumers back. It exceeds twice `offerLimit`, so that the leader
-    /// has stopped sending them by then.
+    /// A follower that is this far behind (`currentAt` is this old) sends consumers back to the leader. It exceeds
+    /// twice `offerLimit`, so that the leader has stopped redirecting them to the follower by then.
     static let lagLimit = Duration.milliseconds(2500)
-    /// Age of its state up to which a follower offers to serve, and time for which an offer holds.
+    /// A follower offers to serve consumers only while it is less than this far behind. The leader also keeps each
+    /// offer for this long.
     private static let offerLimit = Duration.seconds(1)
     private static let callInterval = Duration.milliseconds(250)
 
     private unowned let gateway: KafkaGateway
     /// End of each follower's offer, on the leader.
     private var offers: [NodeID: Instant] = [:]
-    /// Latest time at which the leader had no more than this node has now; nil if unknown.
+    /// This node has applied everything that the leader had applied at this time; nil if unknown.
     private var currentAt: Instant?
     /// Leader's index that this node has yet to apply, and the time of the call for it.
     private var goal: (index: UInt64, time: Instant)?

@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastOperations
 
 extension KafkaSession {
-    /// Fetch (key 1). In all later steps, the request's `sessionId` is the one for the response.
+    /// Fetch (key 1). This replaces `request.sessionId` with the id to put in the response, which all later steps use.
     func fetch(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
         if request.isIncremental { return continueSession(header, request, frame: frame) }
         isPromptingRejoin = mustPromptRejoin(header)
@@ -74,7 +74,8 @@ extension KafkaSession {
         return gateway.followerReads.route(rack: request.rackId, listener: link.client.listener)
     }
 
-    /// Whether the last search on `watch` still holds for `request`, if that has the same query.
+    /// Whether `request` needs no new search, because the last search on `watch` found nothing and nothing has changed
+    /// since. The caller must know that both have the same query.
     private func isQuiet(_ watch: PartitionWatch, _ request: FetchRequest) -> Bool {
         watch.isQuiet && request.sessionId == 0 && route(of: request).servesRecords
     }
@@ -159,8 +160,9 @@ extension KafkaSession {
         send(reader, ticket, header, request)
     }
 
-    /// Sends the records found. Some clients do not move past a response that has only the gaps of duplicates. So such
-    /// a fetch reads on, for up to `skipBytes`. At the end of its partitions it waits, if it has the request's `frame`.
+    /// Sends the records found. Duplicates are stored as empty batches, and some clients do not move past a response
+    /// that has only such batches. So the fetch then reads further, for up to `skipBytes`. If it reaches the end of its
+    /// partitions without a record, and `frame` is not nil, it waits for new records.
     private func send(
         _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest,
         waitingWith frame: ByteSlice? = nil, skipBytes: Int = 32 << 20

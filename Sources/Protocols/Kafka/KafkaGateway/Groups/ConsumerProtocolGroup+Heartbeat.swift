@@ -149,8 +149,8 @@ extension ConsumerProtocolGroup {
         pruneDeadlines()
     }
 
-    /// Error code for a commit or fetch of offsets. A negative epoch stands for a client outside of the group.
-    /// A commit may have an old epoch, if the member has had all its partitions since then (KIP-1251).
+    /// Error code for a commit or fetch of offsets. A negative epoch stands for a client outside of the group. A commit
+    /// may have an old epoch, if the member has owned all partitions in `keys` since that epoch (KIP-1251).
     func checkOffsets(_ id: ByteString, epoch: Int32, committing keys: [PartitionKey] = []) -> KafkaErrorCode {
         if epoch < 0, state.members.isEmpty { return .none }
         guard let position = state.position(of: id) else { return .unknownMemberId }

@@ -63,7 +63,8 @@ final class ConsumerProtocolGroup {
         self.store = store
         self.state = state
         self.isStored = isStored
-        // `awaits` may visit all partitions. A member that could only get more has no deadline before its heartbeat.
+        // Use `isBehind`, because `awaits` may visit all partitions. So a classic member that only has free partitions
+        // to pick up gets no rebalance deadline until its next heartbeat.
         for member in state.members {
             deadlines[member.id] = newDeadlines(of: member, now: now, awaits: state.isBehind(member))
         }
@@ -140,10 +141,12 @@ final class ConsumerProtocolGroup {
         checkedStamp = patterns.all(of: state.members).allSatisfy(\.isCurrent) ? catalog.stamp : nil
     }
 
-    /// Matches that the next check of the targets needs; none if no check is due.
+    /// Topics that match the members' regexes, as the next check of the target assignment needs them. Empty if no check
+    /// is due.
     var uncheckedMatches: [TopicMatches] { checkedStamp == catalog.stamp ? [] : patterns.all(of: state.members) }
 
-    /// Topics of each member. If new topics have brought the patterns above the limit, the last members get none.
+    /// Subscribed topics of each member. New topics that match a regex can push the total above `maximumSubscriptions`.
+    /// A member whose topics no longer fit then gets an empty list.
     func subscriptions(of members: [ConsumerMember]) -> [[ByteString]] {
         var room = settings.maximumSubscriptions
         return members.map { member in

@@ -4,10 +4,16 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastOperations
 
-/// Observes where consumers without a valid offset begin to read. Only the leader's memory has this table.
+/// Observes where consumers without a valid offset start to read, to detect records that a group skips. Only the
+/// leader's memory has this table.
+///
+/// For example, a group has committed offset 50, but retention has moved the log start to 80. A consumer with
+/// `auto.offset.reset=latest` asks for the partition's end, gets 100, and fetches there. Its first commit then reports
+/// the *gap* from 80 to 100 as skipped (`OffsetGap`).
 ///
 /// Fetch and ListOffsets name no group, and use another connection than commits. So the table matches requests by user,
-/// host and client id. Consumers that share those cannot be told apart, so their gap is only unverified.
+/// host and client id. Consumers that share those cannot be told apart, so their gap may be reported only as
+/// unverified: the group may have read the records.
 struct ConsumerStarts {
     /// Fingerprints of a client's user, and of its host and client id.
     struct Client: Equatable {
@@ -19,7 +25,8 @@ struct ConsumerStarts {
         /// Fingerprint of the group; nil if the observation began with a fetch below the log start.
         fileprivate let group: UInt64?
         fileprivate let client: Client
-        /// Value that changes when the consumer may have chosen its start again.
+        /// The group's epoch or generation; for a group without members, the time at which the connection was opened.
+        /// When this changes, the consumer may have chosen its start offset again.
         fileprivate var round: Int64 = 0
         /// Whether the client has read records in an earlier round. It may continue there.
         fileprivate var hasRead = false
@@ -78,7 +85,11 @@ struct ConsumerStarts {
         }
     }
 
-    /// Ends the observation that explains a commit, and returns it. A nil `client` matches all clients of the group.
+    /// Ends the observation of the consumer that makes `commit`, and returns it. A nil `client` stands for a
+    /// transactional producer, and matches all clients of the group.
+    ///
+    /// `mayBeOvertaken`: whether the group has committed in this topic, but has no valid offset in the partition, as
+    /// when retention has overtaken it. An observation that started with a fetch below the log start then matches, too.
     mutating func take(for commit: CommittedOffset, group: UInt64, client: Client?, mayBeOvertaken: Bool) -> Start? {
         let fitting = (starts[commit.key] ?? []).filter {
             $0.client == client ?? $0.client && $0.lowestFetch ?? .max <= commit.offset

@@ -8,8 +8,9 @@ import HoldfastOperations
 import HoldfastPorts
 
 /// Keeps the consumer groups that have members, on the node that leads. It loads them from the replicated state when
-/// the node becomes the leader, and drops them when the node stops leading. Both go in steps, as does the check of
-/// their deadlines. A request loads its group at once.
+/// the node becomes the leader, and drops them when the node stops leading. Loading, dropping and the check of
+/// deadlines are spread over several turns of the event loop. A request for a group that is not loaded yet loads it at
+/// once.
 final class GroupCoordinator {
     private unowned let gateway: KafkaGateway
     private var groupOfName: [ByteString: ClassicGroup] = [:]
@@ -105,7 +106,7 @@ final class GroupCoordinator {
         return group
     }
 
-    /// Author of the group's next command.
+    /// User on whose behalf the group's next command is submitted.
     private func user(of name: ByteString) -> Principal {
         active(name)?.user ?? permissions.view.group(named: name)?.payer ?? .anonymous
     }
@@ -158,7 +159,8 @@ final class GroupCoordinator {
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
         gateway.hub.submit([.groups(.store(generation))], for: permissions, by: user(of: generation.group)) {
             outcomes in
-            // Only a group that was never stored needs room to become empty. It is forgotten instead.
+            // Storing an empty generation exceeds a limit only if the group was never stored. Report success then, so
+            // that the group is dropped from memory.
             if case .applied(.refused(.exhausted)) = outcomes[0] { return completion(generation.members.isEmpty) }
             if case .applied(.done) = outcomes[0] { completion(true) } else { completion(false) }
         }
@@ -297,7 +299,8 @@ extension OperationError {
         }
     }
 
-    /// Code for a failed write of a group's members or offsets. Java's consumer fails at the codes of producers.
+    /// Code for a failed write of a group's members or offsets. Java's consumer treats errors meant for producers, such
+    /// as NOT_ENOUGH_REPLICAS, as fatal. So they become the retriable COORDINATOR_NOT_AVAILABLE.
     func groupCode(ifTooLarge tooLarge: KafkaErrorCode) -> KafkaErrorCode {
         switch coordinatorCode {
         case .kafkaStorageError, .notEnoughReplicas, .notEnoughReplicasAfterAppend, .requestTimedOut:

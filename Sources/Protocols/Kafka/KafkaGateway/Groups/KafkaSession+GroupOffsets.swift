@@ -166,13 +166,15 @@ extension KafkaSession {
     ) {
         let rulesChangedAt = view.rulesChangedAt
         let parts = zip(request.groups, committed).lazy.flatMap { [view] group, committed in
-            // `committed` is read in this turn, too. Else a transaction that commits in between leaves a stale offset.
+            // Read the unstable offsets in the same turn of the event loop as `committed`. Otherwise a transaction
+            // could commit in between, and the client would get the old offset without an error.
             let unstable = request.requireStable ? view.unstableOffsets(ofGroup: group.groupId) : Tally()
             return group.parts(committed: committed).lazy.map { ($0, $1, unstable) }
         }
         fill(ticket, header, from: parts) { [self] part, committed, unstable in
             try requireCoordinator()
-            // The view may have hidden the offsets from a client that has got the permission since.
+            // `committed` may be empty only because the client lacked the permission when it was read. If the access
+            // rules have changed since, make the client retry instead of reporting that there are no offsets.
             if committed.isEmpty, !permissions.areUnlimited, view.rulesChangedAt != rulesChangedAt {
                 throw ApiError(.coordinatorLoadInProgress, "the access rules have changed; try again")
             }

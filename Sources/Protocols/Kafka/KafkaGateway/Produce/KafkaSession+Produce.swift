@@ -144,7 +144,7 @@ extension KafkaSession {
         gateway.metrics.produceErrors += 1
         if code == .unsupportedForMessageFormat { link.note(.refusedVersion) }
         if code == .kafkaStorageError { gateway.metrics.refusedForSpace += 1 }
-        // With a message, the code stands for `originalInTransaction`.
+        // `BrokerError.originalInTransaction` has this code, too, but comes with a message. Do not count it.
         if code == .notEnoughReplicas, message == nil { gateway.metrics.notEnoughReplicas += 1 }
         if code == .notEnoughReplicasAfterAppend { gateway.metrics.notEnoughReplicasAfterAppend += 1 }
         return .init(

@@ -22,7 +22,8 @@ final class MessageFinder {
         searches = AdminQueue(gateway, concurrency: 2, timeout: .seconds(8))
     }
 
-    /// Handles the request for the message with a locator (33).
+    /// Handles the request for the message with a locator (33). A `Locator` packs topic, partition and offset into one
+    /// number, which takes the place of RocketMQ's commit log offset.
     func view(_ request: Request) throws(RocketMQError) {
         let locator = Locator(rawValue: try request.command.fields.required("offset"))
         try queue.run(request, reading: locator?.key.topic) { [unowned self] job throws(RocketMQError) in
@@ -64,8 +65,8 @@ final class MessageFinder {
 
     /// Handles the request for the messages with a key, or with a `UNIQ_KEY` (12).
     ///
-    /// Tools send it to each broker name, and join the results. Of two nodes only one searches, or each message would
-    /// appear twice.
+    /// Tools send it to each broker name, and join the results. If a topic's route has two broker names, only one of
+    /// the two nodes searches, or each message would appear twice.
     func search(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         try request.require(.read, topic)

@@ -57,7 +57,7 @@ final class TopicAdmin {
             }
             let growth = AdminChangeCall(
                 kind: .addPartitions, name: topic.storedName, topic: found.number, partitionCount: UInt32(count))
-            // The topic grows while it is no FIFO topic.
+            // Add the partitions while the topic is not FIFO: after turning FIFO off, or before turning it on.
             guard isFIFO == true else { return Self.setType(of: topic, found, isFIFO, job) { job.change(growth) } }
             job.change(growth) { Self.setType(of: topic, found, isFIFO, job) { job.respond() } }
         }

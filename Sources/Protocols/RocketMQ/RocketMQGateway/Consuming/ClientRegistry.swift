@@ -39,7 +39,7 @@ struct Registration {
 final class ClientRegistry {
     /// Size of a heartbeat that a user without a quota may have even if the node has reached its limit, in bytes.
     private static let guaranteedBytes = 16 << 10
-    /// Size of heartbeats from which a report takes no more connections, in bytes.
+    /// A report to the leader takes no more connections once their heartbeats total this many bytes.
     private static let reportBytes = 256 << 10
     private static let maximumClientIDBytes = NameKind.rocketMQClient.maximumBytes
 
@@ -56,7 +56,8 @@ final class ClientRegistry {
     private var nextExpiry = Instant.zero
     /// Numbers of the sessions whose changes the leader does not know yet.
     private var unreported: Set<UInt64> = []
-    /// Highest number that a report has named. The leader need not learn that a later session has gone.
+    /// Highest session number reported so far. The leader has never heard of a session with a higher number, so the end
+    /// of such a session is not reported.
     private var highestReported: UInt64 = 0
     /// Numbers of the sessions for the next `ReportClientsCall.active`.
     private var active: Set<UInt64> = []

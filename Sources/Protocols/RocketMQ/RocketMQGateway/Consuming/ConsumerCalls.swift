@@ -94,7 +94,8 @@ struct CommitOffsetsCall: ClientCall {
     struct Offset {
         let key: PartitionKey
         let offset: Int64
-        /// Whether the offset may replace a larger one. An offset from a pull may not, because it has waited.
+        /// Whether the offset may replace a larger one. An offset that came with a pull may not: it has waited in
+        /// `OffsetCommitter`, so a newer one may have been committed meanwhile.
         let mayDecrease: Bool
     }
 
@@ -135,8 +136,9 @@ struct FindOffsetCall: ClientCall {
         case committed
         /// The offset at which `group` begins; nil if that is the end. See `GroupRecord.start`.
         case start
-        /// Like `start`, for a consumer that would otherwise begin at the end. The leader commits that beginning,
-        /// if the client may commit offsets.
+        /// Like `start`, for a consumer that would otherwise begin at the end. If the group is new to the topic and
+        /// would begin at the end, the leader commits its start offsets in all partitions, provided that the client may
+        /// commit offsets.
         case startOrEnd
         /// Like `committed`, for a consumer that pulls at the log start. The leader commits that offset if the group
         /// has none, and has read a deleted topic with this name.

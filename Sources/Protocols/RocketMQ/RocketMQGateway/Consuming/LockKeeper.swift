@@ -29,7 +29,8 @@ extension LockCall {
     }
 }
 
-/// Decides on the leader who holds a partition. The log has the holders, and only this leader's memory has the times.
+/// Runs on the leader, and decides which client of a group holds the lock on a partition. Orderly consumers take these
+/// locks. The log stores the holders, but the expiry times are only in this leader's memory.
 final class LockKeeper {
     private typealias Respond = (Result<[PartitionKey], OperationError>) -> Void
 
@@ -48,7 +49,7 @@ final class LockKeeper {
         var owner = Principal.anonymous
     }
 
-    /// Number of locks from which a tick looks at no further group.
+    /// A tick stops its search for expired locks after the group with which it reaches this many locks.
     private static let sweptPerTick = 2000
 
     private let replica: Replica
@@ -58,8 +59,8 @@ final class LockKeeper {
     private let proxy: LeaderProxy
     private let settings: ConsumerSettings
     private let members: MemberDirectory
-    /// Decisions of this term, also those that are not applied yet. They count before the replicated state.
-    /// The quota table counts them.
+    /// Locks granted, renewed or released in this term, even if the change is not applied yet. They take precedence
+    /// over the replicated state. Each counts in its owner's quota.
     private var leases: [Key: Lease] = [:]
     /// End of the locks that were not renewed in this term.
     private var inheritedEnd = Instant.zero
@@ -127,7 +128,8 @@ final class LockKeeper {
             let applied = grant.groupLocks
             respond(.success(granted.filter { applied?.holder(of: $0) == call.client }))
         }
-        // A deposed leader must not renew: its successor lets the lock end.
+        // A renewal writes nothing to the log, so confirm leadership. A new leader would not know of a renewal by a
+        // deposed leader, and would let the lock expire while the client still relies on it.
         if taken.isEmpty { return replica.readBarrier { $0 ? confirm() : respond(.failure(.notLeader)) } }
         let command = GroupCommand.lock(group: call.group, client: call.client, taken: taken, released: [])
         proposer.submit([.groups(command)], for: grant.permissions) {

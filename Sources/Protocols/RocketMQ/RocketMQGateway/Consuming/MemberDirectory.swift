@@ -25,7 +25,8 @@ final class MemberDirectory {
     private final class Report {
         let node: NodeID
         var clients: [UInt64: ClientDescription] = [:]
-        /// Connections from before the current full report that it has not named yet.
+        /// Connections known from earlier reports that the current full report has not listed yet. Those that remain at
+        /// its end are removed.
         var stale: Set<UInt64> = []
         var isComplete = false
         /// Time at which the clients are removed, because the node's session has ended; nil while it has one.
@@ -72,7 +73,8 @@ final class MemberDirectory {
             whenComplete { [unowned self] isLeader in
                 guard isLeader else { return respond(.failure(.notLeader)) }
                 if let error = permissions.refusal(ofQueryAbout: .group, call.group) { return respond(.failure(error)) }
-                // Pulling members would leave partitions to the others, which have a position of their own.
+                // Leave out POP consumers. Pull consumers divide the partitions among the listed members, so they would
+                // skip the partitions that fall to a POP consumer, which tracks its progress separately.
                 let pulling = members(of: call.group).filter { $0.consumer.kind != .pop }
                 respond(.success(pulling.map(\.id)))
             }

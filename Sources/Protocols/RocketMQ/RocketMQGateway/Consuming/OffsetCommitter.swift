@@ -41,9 +41,10 @@ final class OffsetCommitter {
         var waiters: [Waiter] = []
         /// Topics whose offsets the leader has refused for lack of a permission.
         var forbidden: Set<UInt32> = []
-        /// Number of send-backs that must end before this batch and all later ones are sent.
+        /// Number of send-backs that must end before this batch and all later ones are sent. A send-back stores a
+        /// failed message for a retry (`SendBacks`), and the group's offset must not pass that message earlier.
         var holds = 0
-        /// Time from which callers no longer wait for the holds of this sealed batch.
+        /// If this batch is sealed and still has `holds` at this time, the group's waiting callers get a timeout.
         var patienceEnd = Instant.distantFuture
 
         var count: Int { offsets.count + waiters.count }
@@ -130,8 +131,8 @@ final class OffsetCommitter {
         }
     }
 
-    /// Holds back the group's offsets from now on, from all connections, until the result is called. Later holds do
-    /// not delay a sealed batch, so offsets get through although send-backs never cease.
+    /// Holds back the group's offsets, from all connections, until the returned closure is called. Only the open batch
+    /// is held, not one that is already sealed. So offsets get through even if some send-back is always in flight.
     func hold(group name: ByteString, of user: Principal) -> () -> Void {
         let group = group(named: name, of: user)
         let batch = group.open
@@ -250,7 +251,8 @@ final class OffsetCommitter {
         nextInterval = now + settings.offsetInterval
         for group in groups.values.sorted(by: { $0.key < $1.key }) {
             hurry(group)
-            // A send-back may wait for hours. The callers behind it would use up the room of all groups.
+            // A send-back may wait for hours. Time out the callers behind it, or they would use up the `offsetWaiters`
+            // quota, which other groups need, too.
             guard let sealed = group.sealed, sealed.holds > 0, sealed.patienceEnd <= now else { continue }
             let waiters = sealed.waiters + group.open.waiters
             sealed.waiters = []

@@ -67,8 +67,9 @@ final class OffsetRequests {
         }
     }
 
-    /// Asks the leader after the offsets that this node has taken. A Java consumer commits a reset without waiting for
-    /// a response, and queries at once. If its offset waits for an earlier call, the leader is asked twice.
+    /// Sends this node's pending offsets of the group to the leader, and then the query. A Java consumer commits a
+    /// reset without waiting for a response, and queries at once. If an earlier commit is in flight, the pending
+    /// offsets cannot go first. The query is then repeated after they are sent.
     private func findAfterCommits(
         _ call: FindOffsetCall, for permissions: Permissions,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
@@ -92,9 +93,10 @@ final class OffsetRequests {
         let responder = request.responder
         // Clients commit a negative offset for a partition whose offset they do not know.
         if header.offset < 0 { return request.respond() }
-        // A late oneway request is not refused, because nobody retries it. But it no longer sets the group back.
+        // A late oneway request is not refused, because nobody retries it. But it may not lower the group's offset.
         if !responder.isOneway { try request.refuseIfLate() }
-        // A tool waits for its response. A consumer does not, and its commit may come first on a new connection.
+        // Treat the commit as a tool's reset if it expects a response, and its connection has neither joined the group
+        // nor pulled. A consumer's commit may also come first on a new connection, but it is oneway.
         if !responder.isOneway, request.session.registration?.groups[group] == nil, !request.session.pulling.hasPulled,
             grant.isSubscribed || grant.group.mayHaveStaleOffsets(in: key)
         {
@@ -116,7 +118,8 @@ final class OffsetRequests {
         }
     }
 
-    /// Stores the offset of a tool, where that of a consumer might not move the group's position.
+    /// Stores a tool's offset as a reset. An ordinary commit might have no effect: the group's subscription may be
+    /// further ahead, or the leader may ignore the offset as one from a deleted topic with the same name.
     private func reset(to offset: Int64, _ key: PartitionKey, _ grant: ConsumerGrant, _ responder: Responder) {
         let offsets = [CommitOffsetsCall.Offset(key: key, offset: offset, mayDecrease: true)]
         let call = CommitOffsetsCall(group: grant.group.name, offsets: offsets, isReset: true)

@@ -110,7 +110,8 @@ final class Pulls {
 private final class Pull: LongPollRequest {
     /// Amount of `Resource.pulls`: 1, and more for a long filter.
     let weight: Int
-    /// The partition's readers and the pull's first offset, if `Rewinds` follows the consumer.
+    /// Key of the partition in `Rewinds`, and the offset at which this pull started; nil unless `Rewinds` tracks the
+    /// consumer.
     var rewindable: (readers: Rewinds.Key, start: Int64)?
 
     private let pulls: Pulls
@@ -178,8 +179,8 @@ private final class Pull: LongPollRequest {
 
     private func begin() { if offset > partition?.endOffset ?? .max { checkOffset() } else { advance() } }
 
-    /// The group has read a deleted topic with this name, so it must begin at the log start. Code 21 makes the consumer
-    /// forget its old offset.
+    /// The group has read a deleted topic with this name, so it must begin at the log start. The response
+    /// `pullOffsetMoved` (code 21) makes the consumer forget its old offset.
     private func checkFirstPull() {
         find(offset <= partition?.logStartOffset ?? 0 ? .firstPull : .committed) { [self] result in
             switch result {
@@ -197,8 +198,8 @@ private final class Pull: LongPollRequest {
         respond(.pullRetryImmediately)
     }
 
-    /// A Java orderly consumer pulls at -1 after its query for the offset has failed. Code 21 would make it commit the
-    /// log start.
+    /// A Java orderly consumer pulls at -1 after its query for the offset has failed. Redirect it to the group's
+    /// offset, because `pullOffsetMoved` (code 21) would make it commit the log start.
     private func findGroupOffset() {
         find(.committed) { [self] result in
             switch result {
@@ -282,8 +283,9 @@ private final class Pull: LongPollRequest {
     private func onRead(_ records: [Record], nextOffset: Int64) {
         hasSkipped = hasSkipped || nextOffset > offset
         offset = nextOffset
-        // Without messages, code 20 bounds the work of one pull, and lets the consumer commit what the filter refused.
-        // A client without room for a message gets that response only when it has read the earlier ones.
+        // If the read has returned no messages before the partition's end, respond with `pullRetryImmediately`. That
+        // bounds the work of one pull, and lets the consumer commit past the filtered messages. A client with too much
+        // unread output does not spin, because it sees this response only after it has read the earlier ones.
         if records.isEmpty { return isAtEnd ? advance() : respond(.pullRetryImmediately) }
         let encoder = MessageEncoder(topic, key, session.storeHost)
         var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })

@@ -1,14 +1,17 @@
-/// The messages that a C++ consumer gets again after a rewind, and the offsets that it may commit meanwhile.
+/// Decides which offsets a C++ consumer may commit while it gets messages again after a rewind (see `Rewinds`).
 ///
 /// That client does not lower its offset at a rewind. It computes the offset only when it finishes a batch: the lowest
-/// unfinished message, or else the end of all that it has ever read. So its old offset looks right as soon as the last
-/// repeated batch is served. A second failure in that batch would then be skipped.
+/// unfinished message, or else the end of all that it has ever read. Suppose that it has read up to 100, and is rewound
+/// to 40. Once 40 to 99 are served again, its old offset 100 looks right, although it may still be working on them. If
+/// one of them failed again, a commit of 100 would skip it.
 ///
 /// An offset up to `end` therefore counts only with one of two proofs:
 ///
-/// 1. It has changed since the previous pull, and is not beyond that pull. The client had all earlier messages by then.
-/// 2. The client has answered a *probe*. A response without messages becomes the client's offset only if nothing is
-///    unfinished. So the node names a marker, and the next pull shows whether the client has taken it.
+/// 1. The offset differs from the one in the previous pull, so the client has computed it anew. It is also not beyond
+///    the position of that pull, so the client had received all messages before it.
+/// 2. The client has answered a *probe*. The node sends a response without messages, whose next offset is a *marker*
+///    such as 2^60 + 100. The client adopts that offset only if it has no unfinished messages. So if its next pull
+///    commits the marker, everything before 100 is finished.
 struct Replay {
     /// Distance of a marker from the consumer's real position. No partition reaches such an offset.
     static let markerDistance: Int64 = 1 << 60
@@ -50,7 +53,8 @@ struct Replay {
         isEndKnown = true
     }
 
-    /// Takes the proofs in a pull that is served without a gap. Returns false when the replay has ended.
+    /// Advances `proven` if the pull has one of the two proofs. Call it only for a pull that skips no message. Returns
+    /// false when the replay has ended.
     mutating func onPull(at offset: Int64, commit: Int64) -> Bool {
         let position = Self.position(offset)
         if offset != position, commit == offset { proven = max(proven, position) }

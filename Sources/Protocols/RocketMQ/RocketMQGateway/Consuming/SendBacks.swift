@@ -19,13 +19,14 @@ final class SendBacks {
         let locator: Locator
         let responder: Responder
         let permissions: Permissions
-        /// Lets the group's offsets go on.
+        /// Ends this send-back's hold on the group's offset commits (`OffsetCommitter.hold`).
         let releaseOffsets: () -> Void
         /// Whether this node has applied all that was committed when the request came.
         var hasCaughtUp = false
         /// Whether the retry topic has refused the copy.
         var mustDeadLetter = false
-        /// The partition's readers, if the client commits past the message even after an error.
+        /// Key of the partition in `Rewinds`; nil unless the client is C++, which commits past the message even after
+        /// an error.
         var readers: Rewinds.Key?
         var reservation: Reservation?
 
@@ -42,7 +43,7 @@ final class SendBacks {
     private static let defaultRetries: Int32 = 16
     /// Memory that a send-back counts as, without its copy, in bytes.
     private static let requestBytes = 1 << 10
-    /// Size of the copies on their way to the leader from which no further original is read, in bytes.
+    /// No further original is read while the copies in flight to the leader total this many bytes.
     private static let maximumCopyBytes = 16 << 20
     private static let resumedPerTick = 1000
 
@@ -95,8 +96,10 @@ final class SendBacks {
         begin(sendBack)
     }
 
-    /// The topic for a send. A consumer that sends its own copy to the retry topic has counted the failure already. An
-    /// orderly consumer does that only after its last attempt.
+    /// Topic in which to store a send. A consumer may send its own copy of a failed message to the retry topic, with
+    /// the failure already counted in `reconsumeTimes`. That copy goes to the dead letters if it exceeds the retry
+    /// limit. It also does if the group has locks, because an orderly consumer sends a copy only after its last
+    /// attempt.
     func destination(of header: SendRequest, to topic: RocketMQTopic, for permissions: Permissions) -> RocketMQTopic {
         guard topic.holdsRetries, let group = topic.group, header.reconsumeTimes > 0,
             header.reconsumeTimes > Self.retries(header.maxReconsumeTimes)
@@ -187,7 +190,8 @@ final class SendBacks {
             return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
         }
         guard let key = target.matching(read.shape)?.key(0) else {
-            // The original is read again afterwards, so that pending takes little memory.
+            // Create the target topic. The original is read again afterwards, so that a waiting send-back does not keep
+            // it in memory.
             return gateway.topics.create(target, by: sendBack.permissions, deadline: .distantFuture) {
                 [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
@@ -237,7 +241,8 @@ final class SendBacks {
         }
     }
 
-    /// Adds sources to the target. The send-back then begins again.
+    /// Records that the target topic has copies from the topics `sources`, so that its readers need permission to read
+    /// those, too (`Topic.sources`). The send-back then begins again.
     private func add(_ sources: [ByteString], to topic: UInt32, _ sendBack: SendBack, isDead: Bool) {
         proxy.addSources(sources, to: topic, for: sendBack.permissions, deadline: .distantFuture) {
             [unowned self] error in
@@ -250,7 +255,7 @@ final class SendBacks {
 
     private func onStored(_ sendBack: SendBack, isDead: Bool, _ error: OperationError?) {
         switch error {
-        // The copy is committed also if it has fewer copies than its topic wants.
+        // With `notEnoughReplicasAfterAppend`, the copy is committed, although on fewer nodes than its topic requires.
         case nil, .notEnoughReplicasAfterAppend:
             if isDead { gateway.metrics.deadLetters += 1 } else { gateway.metrics.retries += 1 }
             gateway.meter.count(

@@ -14,18 +14,20 @@ import HoldfastRocketMQWire
 final class GRPCConsumers {
     /// Range of the time for which a call waits for messages. A group's first call needs time to subscribe.
     private static let waits = Duration.milliseconds(200)...Duration.seconds(120)
-    /// Unread output of a connection from which it gets no messages, in bytes.
+    /// A connection gets no messages while it has more unread output than this, in bytes.
     private static let maximumUnsentBytes = 32 << 20
-    /// Memory of a connection's pending calls from which it can add no receive, in bytes.
+    /// A new receive call is refused while the connection's pending calls hold this many bytes.
     private static let maximumPendingBytes = 1 << 20
 
     let renewals: Renewals
     private unowned let gateway: RocketMQGateway
     private let node: Node
     private let subscriptions: SubscriptionOperations
-    /// The newest pending call of each token, with the end of its wait.
+    /// The newest pending receive call of each token, with the time at which its long poll ends. A token identifies a
+    /// receive attempt, and a client's retry of that attempt has the same token.
     private var pending: [UInt64: (call: GRPCCall, end: Instant)] = [:]
-    /// Calls whose wait a new leader has begun again, latest end first. This node ends them in time.
+    /// Calls that were pending when this node connected to a leader, latest end first. A new leader restarts their long
+    /// polls, so `tick` cancels each at its original end.
     private var repeated: [(call: GRPCCall, end: Instant)] = []
 
     init(_ gateway: RocketMQGateway) {
@@ -80,7 +82,8 @@ final class GRPCConsumers {
             invisibleTime: try Self.milliseconds(ofInvisibleTime: time, minimum: 10))
         take.maximumCount = min(Int(message.integer(4)), SubscriptionOperations.maximumMessages)
         take.wantsRetries = topic.group != group
-        // A push consumer learns of order only at its start, and no later call shows what it has learned.
+        // A push consumer (`renews`) learns only at its start whether the group is ordered, and its calls do not show
+        // what it has learned. So assume that it handles the messages of a response in parallel.
         take.isConcurrent = renews
         take.filter = try filter(try message.message(3), of: group)
         let wanted = min(
@@ -114,8 +117,9 @@ final class GRPCConsumers {
             } catch {
                 let hasGone = !call.isOpen
                 call.fail(error)
-                // The other calls of a client that cannot use messages would use up their deliveries. So the messages
-                // return only after their invisible time, as they do if the release fails.
+                // Release the messages early only if the client has gone and cannot repeat this attempt. A client that
+                // is still connected would get them in its other calls, fail again, and use up their delivery attempts.
+                // Messages that are not released return after their invisible time.
                 guard hasGone, !mayRepeat, !receipts.isEmpty else { return }
                 subscriptions.settle(
                     receipts, topic: number, .release, milliseconds: min(time.wholeMilliseconds, 1_000), with: grant,

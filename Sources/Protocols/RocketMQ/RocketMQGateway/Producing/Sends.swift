@@ -15,11 +15,12 @@ import HoldfastRocketMQWire
 struct SendState {
     /// IPv4 address of the client; 0 if it has none.
     let bornAddress: UInt32
-    /// The last lookup of a topic. Its result holds for a moment, so that the sends behind it do not each wait as long.
+    /// The last lookup of a topic. Its result is reused until `end`, so that the sends queued behind it do not each
+    /// wait for a lookup of their own.
     fileprivate var lookup: (topic: RocketMQTopic, creates: Bool, error: RocketMQError?, end: Instant)?
     /// Grant of the last send. The next send often has the same topic and signer.
     fileprivate var grant: Grant?
-    /// Reason why the held send's topic could not get its sources.
+    /// Error from `holdForSources`. The held send fails with it when the session receives its frame again.
     fileprivate var sourceError: OperationError?
     /// Result from the worker thread, with the frame that it belongs to.
     fileprivate var decoded: (frame: ByteSlice, result: Result<DecodedSend, RocketMQError>)?
@@ -175,7 +176,8 @@ final class Sends {
         }
     }
 
-    /// Time within which the leader must take a send. Later, it could follow the client's retry and its next sends.
+    /// Time within which the leader must accept a send. After that, the client may have retried it and sent more
+    /// messages, and the original would be stored behind those.
     private func timeLeft(for responder: Responder, mayBeLate: Bool) -> Duration {
         let timeout = gateway.settings.sendTimeout
         return mayBeLate ? max(timeout, gateway.settings.onewayTimeout) : timeout - responder.session.link.delay
@@ -204,8 +206,9 @@ final class Sends {
         return found.key(Int32(nextPartition % UInt32(found.partitionCount)))
     }
 
-    /// Checks that the client may read the topics from which its copies claim to be. Returns true if the send is held
-    /// until the group's topic has them as its sources.
+    /// Checks that the client may read the topic that its copies name in `RETRY_TOPIC`. The group's topic must list
+    /// that origin in `Topic.sources`, so that its readers need permission to read the origin, too. Returns true if the
+    /// send is held until the origin has been added there.
     private func holdForSources(
         of send: DecodedSend, in target: UInt32, _ request: Request
     ) throws(RocketMQError) -> Bool {

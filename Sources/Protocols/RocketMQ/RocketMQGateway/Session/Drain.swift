@@ -10,7 +10,8 @@ import HoldfastRocketMQWire
 ///
 /// Newer Java clients get GO_AWAY. The connections of the others are closed when no request is under way or likely.
 final class Drain {
-    /// The recent requests of a session, apart from long polls. Clients retry those without an error.
+    /// Timing of a session's recent requests, from which `Drain` picks a quiet moment to close the connection. Long
+    /// polls do not count, because clients retry them without reporting an error.
     struct Pace {
         fileprivate var lastRequest = Instant.zero
         /// Number of requests in a row that have each followed a pause.

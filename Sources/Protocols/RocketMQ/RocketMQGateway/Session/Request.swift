@@ -115,7 +115,7 @@ extension Responder {
 /// Handle that ends a request. It does not refer to the frame, so a pending request keeps no receive buffer in memory.
 /// Responses may leave in any order. A oneway request and a closed connection get none.
 struct Responder {
-    /// Size up to which a session holds little, in bytes.
+    /// A session whose pending requests hold at most this many bytes may use the user's whole quota; see `holding`.
     private static let littleBytes = 16 << 10
     /// Memory that a request counts while it waits in `verify`, in bytes.
     private static let verificationBytes = 1 << 10
@@ -150,9 +150,10 @@ struct Responder {
         if isLongPoll, !isOneway, language == .java { session.longPollFormats[opaque] = format }
     }
 
-    /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above a fifth
-    /// of the user's memory quota, its sessions that hold memory stop reading. Above two fifths, this method throws,
-    /// unless the session holds little. So the large requests of some clients do not fail the small requests of others.
+    /// Returns a responder to use instead of this one. `bytes` count against the user's memory quota for pending
+    /// requests until it ends the request. Above 20% of that quota, the user's sessions that hold memory stop reading.
+    /// From 40% on, this method throws, unless the session stays within `littleBytes`. So the large requests of some
+    /// clients do not fail the small requests of others.
     func holding(_ bytes: Int) throws(RocketMQError) -> Responder {
         // Small requests have a limit, too, because they may outlive their connections.
         let fifths = session.heldBytes + bytes <= Self.littleBytes ? 5 : 2

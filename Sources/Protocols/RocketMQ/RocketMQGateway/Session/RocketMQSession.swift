@@ -192,7 +192,8 @@ final class RocketMQSession: ClientSession {
         topic.group != group && registration?.groups[group]?.filters[RocketMQTopic(retriesOf: group).name] == nil
     }
 
-    /// Whether such a POP may also get the retries of other topics. Before its heartbeat, the client may be Java's.
+    /// Whether a POP that may get retries may also get those of the group's other topics. That needs a heartbeat,
+    /// because until then the client may be a Java push consumer (see `popsRetries`).
     func popsForeignRetries(of group: ByteString) -> Bool { registration?.groups[group] != nil }
 
     // MARK: Output

@@ -16,8 +16,8 @@ struct BrokerGroup {
     /// Status of another shard; nil for this node's own.
     var status: ShardStatus?
     var isUnreachable = false
-    /// Whether the topic may have a second broker name there. A spread topic has none: a producer would retry in the
-    /// same shard, and use up its time if that shard hangs.
+    /// Whether the topic may have a second broker name (`writerName`) in this shard. A topic that is in several shards
+    /// has none: a producer would retry in the same shard, and use up its timeout if that shard hangs.
     var allowsSecondName = false
 
     /// Broker name for consumers and producers.

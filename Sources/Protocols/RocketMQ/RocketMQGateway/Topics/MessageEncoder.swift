@@ -44,7 +44,8 @@ struct MessageEncoder {
         if isRetry { requested = topic }
     }
 
-    /// Number of times that the group has failed on a message before its subscription has got the retry.
+    /// Number of failed deliveries before the message was copied to the retry topic; 0 unless a retry is delivered in
+    /// place of a message of the requested topic.
     func earlierFailures(of message: StoredMessage) -> UInt32 { requested == nil ? 0 : UInt32(message.reconsumeTimes) }
 
     func append(_ record: Record, to writer: inout ByteWriter) { message(record).encode(into: &writer) }

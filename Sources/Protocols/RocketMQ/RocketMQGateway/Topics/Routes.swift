@@ -56,7 +56,8 @@ final class Routes {
             respond(to: responder, found, hasSecondName: asks)
         }
         if gateway.topics.find(topic, for: permissions) != nil || groups.isInOtherShard(topic) { return finish(nil) }
-        // Another node may have just created the topic. After code 17, a consumer would wait for half a minute.
+        // Another node may have just created the topic, so catch up with the leader first. After `topicNotExist` (code
+        // 17), a consumer would wait for half a minute.
         let deadline = localNode.clock.now + gateway.settings.sendTimeout
         // Without `autoCreateTopics`, a group's first failed message creates its retry topic.
         guard topic.holdsRetries, gateway.settings.autoCreateTopics,
@@ -106,8 +107,9 @@ final class Routes {
         responder.respond(body: route.body)
     }
 
-    /// Whether the topic's route has both broker names. A C++ producer retries a keyed send in another partition of the
-    /// other name, so a topic must ask for it. Nodes with one address gain nothing from it.
+    /// Whether the topic's route has a second broker name (`BrokerGroup.writerName`), at which producers retry if a
+    /// node dies. A topic must opt in, because a C++ producer retries a keyed send in a different partition under the
+    /// other name. If all nodes have the same address, a second name gains nothing.
     private func hasSecondName(_ topic: TopicShape, for permissions: Permissions) -> Bool {
         let settings = permissions.view.topic(number: topic.number)?.overrides ?? []
         let listener = permissions.client.listener

@@ -230,7 +230,8 @@ package final class MixedWorkload {
             number: number, body: body(of: number), headers: headers, timestamp: simulation.time.wallMilliseconds)
     }
 
-    /// Checks that enough nodes have reached the part of the log in which a confirmed message must be.
+    /// Checks M8 for a confirmed message. Its log index is unknown, but is above the commit index at its send. So at
+    /// least `min.insync.replicas` nodes must have flushed the log up to that commit index.
     private func checkCopies(of number: Int) -> String? {
         guard let index = strictMessages[number], let minimumCopies, !strictStores.isEmpty else { return nil }
         let copies = simulation.observer.machineCount(thatHaveFlushed: index)
@@ -238,7 +239,7 @@ package final class MixedWorkload {
         return copies >= needed ? nil : "M8: message \(number) is confirmed with \(copies) copies at most"
     }
 
-    /// Checks that enough nodes have reached the part of the log in which an acknowledged commit must be.
+    /// Like `checkCopies`, for the acknowledged commit of the message's transaction.
     func checkCommit(of number: Int) -> String? {
         guard let index = strictCommits[number], let minimumCopies, !strictStores.isEmpty else { return nil }
         let copies = simulation.observer.machineCount(thatHaveFlushed: index)
@@ -378,7 +379,8 @@ extension MixedWorkload: BatchSource {
         history.confirm(numbers)
         for number in numbers {
             check(checkCopies(of: number), by: "mixed producer")
-            // A duplicate is no record of its transaction, so its topic does not count for the commit.
+            // A dropped duplicate adds no record to the transaction, so the commit need not satisfy the
+            // `min.insync.replicas` of its topic.
             if history.messages[number].features.contains(.kafkaTransaction), !plan.has(.deduplication) {
                 check(checkCommit(of: number), by: "mixed producer")
             }

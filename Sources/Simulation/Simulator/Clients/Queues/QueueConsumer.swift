@@ -48,7 +48,8 @@ final class QueueConsumer: QueueWorkloadClient {
     private var isInTransaction = false
     private var isDeleting = false
     private var isAsleep = false
-    /// Whether the session is still attached to a leader that had a successor before the last `basic.get`.
+    /// Whether the last `basic.get` went to a deposed leader: another node already led a higher term when it was sent.
+    /// Reset when the session attaches again.
     private var asksDeposedLeader = false
     /// Time of the last ack, in microseconds.
     private var lastAck: UInt64 = 0

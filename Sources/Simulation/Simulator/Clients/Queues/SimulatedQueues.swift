@@ -10,7 +10,8 @@ import HoldfastSimulatedIO
 final class SimulatedQueues {
     /// Size of the bodies that `fillLog` publishes, in bytes.
     private static let fillingBytes = 4_000
-    /// Share of messages that a rewritten log reaches, in percent. Its tiny entries need the rest for their headers.
+    /// Percentage of a rewritten log that live messages can be expected to fill. Its entries are tiny, so their headers
+    /// take the rest.
     private static let densestPercent = 70
 
     unowned let simulation: Simulation
@@ -86,7 +87,7 @@ final class SimulatedQueues {
         return receivers.last
     }
 
-    /// Takes room for messages in `roomy`. Returns false if they would exceed its length limit.
+    /// Reserves room for `count` messages in the queue `roomy`. Returns false if they would exceed its length limit.
     func reserveRoom(for count: Int) -> Bool {
         guard plan.hasKafkaWriter, roomyCount + count <= plan[.roomy].maximumLength ?? 0 else { return false }
         roomyCount += count

@@ -6,7 +6,8 @@ import HoldfastSimulatedIO
 final class PartitionPuller {
     /// Time for which a pull may wait at the broker, in microseconds.
     private static let suspension: UInt64 = 1_500_000
-    /// Offset that no partition reaches. A node names a higher one to learn whether the consumer is idle.
+    /// Offset that no partition reaches. To learn whether the consumer has unfinished messages, a node responds with a
+    /// next offset above this (a *probe*). A C++ client pulls there, but commits that offset only if it is idle.
     private static let impossibleOffset: Int64 = 1 << 40
 
     let partition: RocketMQPartition
@@ -17,11 +18,13 @@ final class PartitionPuller {
     private var unfinished: [Int64] = []
     /// Send-backs without a response: the message's offset, the number of the connection, and the request.
     private var openSendBacks: [(offset: Int64, connection: Int, record: RocketMQHistory.SendBack)] = []
-    /// Offset that a C++ client keeps after a rewind, until it computes a new one; nil if it keeps none.
+    /// Offset that a C++ client goes on committing after a *rewind*, until it computes a new one; nil if there is none.
+    /// In a rewind, the node responds with a next offset below that of the pull, so messages are delivered again.
     private var keptOffset: Int64?
     /// Highest offset from which the consumer was rewound.
     private var rewoundFrom: Int64 = 0
-    /// The last rewind, while all pulls use its connection, with the unfinished messages that have come since.
+    /// The last rewind: its connection, the offset from which the consumer was rewound, and the messages received since
+    /// then that are not finished. Nil once a pull uses another connection.
     private var replay: (connection: Int, end: Int64, unfinished: [Int64])?
     /// Impossible offset of the next pull, and whether the client has also taken it as its offset to commit.
     private var probe: (offset: Int64, isCommitted: Bool)?
