@@ -85,7 +85,8 @@ def test_a_diverged_state_is_not_served_even_if_no_other_is_left(new_cluster, wa
     behind.start()
 
     wait_until(lambda: odd.status()["role"] == "leader", 60, "the election of the only complete log")
-    assert "run 'holdfast recover' on node" in alarms(odd)[0]["advice"]
+    # The overview has this alarm only while a leader is known, and the first term may be short.
+    wait_until(lambda: "run 'holdfast recover' on node" in str(alarms(odd)), 60, "the advice")
     long_lag = re.compile(r"is ((1[2-9]|[2-5]\d) s|\d+ min.*?) behind")
     wait_until(lambda: long_lag.search(str(Api(odd)("/overview"))), 60, "a long outage")
     assert "commits-stalled" not in str(Api(odd)("/overview")), "the disks are not to blame"
