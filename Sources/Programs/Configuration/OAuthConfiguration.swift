@@ -39,7 +39,9 @@ package struct OAuthConfiguration: Sendable {
     /// Nil without the setting `oauth-issuer`.
     init?(_ values: SettingValues) throws(ConfigurationError) {
         guard let issuer = try values.optionalText("oauth-issuer") else {
-            guard let other = Self.settings.first(where: { values.isGiven($0.name) }) else { return nil }
+            // A configuration file may spell out all defaults.
+            let others = Self.settings.filter { $0.defaultValue == nil }
+            guard let other = others.first(where: { values.isGiven($0.name) }) else { return nil }
             throw ConfigurationError("\(other.name) needs oauth-issuer")
         }
         guard let audience = try values.optionalText("oauth-audience") else {

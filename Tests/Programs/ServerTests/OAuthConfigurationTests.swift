@@ -22,6 +22,10 @@ struct OAuthConfigurationTests {
             try self.access(["oauth-issuer": "name", "oauth-keys": "/etc/a:b"]).oauth?.location == .file("/etc/a:b"))
     }
 
+    @Test func aDefaultNeedsNoIssuer() throws {
+        #expect(try access(["oauth-issuer": "", "oauth-audience": "", "oauth-user-claim": "sub"]).oauth == nil)
+    }
+
     @Test(arguments: [
         ("oauth-issuer", "", "oauth-audience needs oauth-issuer"), ("oauth-audience", "", "needs oauth-audience"),
         ("oauth-issuer", "http://id.example", "is not an https:// URL"),
