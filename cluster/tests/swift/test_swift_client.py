@@ -349,7 +349,7 @@ def test_work_that_outlasts_a_shutdown_is_no_failed_delivery(start, cluster):
         program = start("Server", "calls", cluster.bootstrap, amqp_addresses(cluster))
         assert program.call("interrupted long-jobs") == "well"
         _, properties, body = next(channel.consume("long-jobs", inactivity_timeout=60))
-        assert (body, properties.headers) == (b"job", None)
+        assert (body, properties.headers) == (b"job", {"x-acquired-count": 1})
         channel.queue_delete("long-jobs")
 
 
