@@ -126,13 +126,15 @@ def client(own, *trusted):
 
 def secure_node(mount):
     class SecureNode(TLSNode):
+        def election_options(self):
+            return ["--election-ms=2000"]
+
         def serve_command(self):
             files = {"certificate": f"{self.number}.crt", "key": f"{self.number}.key"}
             return [
                 *super().serve_command(),
                 f"--ssl-port-offset={SSL}",
                 "--admin-tls=true",
-                "--election-ms=2000",
                 f"--management-tls-listen={self.host}:{self.management_port + 10}",
                 "--plain-listener=true",
                 "--amqp-authentication=false",
