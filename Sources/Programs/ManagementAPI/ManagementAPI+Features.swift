@@ -63,7 +63,7 @@ extension ManagementAPI {
 
     func findNothing(_ call: ManagementCall) throws(AdminError) { throw .objectNotFound }
 
-    /// Responds to a request for a state that holds always, such as the removal of a limit.
+    /// Reports success when there is nothing to do, such as deleting a user limit, which Holdfast does not have.
     func changeNothing(_ call: ManagementCall) { call.finish() }
 
     func refuse(_ feature: String) -> ManagementRoute.Handler { { $0.fail(.missing(feature)) } }

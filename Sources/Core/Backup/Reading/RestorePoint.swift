@@ -135,8 +135,8 @@ package final class RestorePoint {
         throw BackupError("the backup does not cover that point; it can restore \(named)\(more)")
     }
 
-    /// Reads the base backup that ends at `baseLast`. If that is damaged, an earlier base backup with all entries up to
-    /// it will do.
+    /// Reads the base backup that ends at `baseLast`. If that is damaged, falls back to an earlier base backup from
+    /// which the stored entries reach `baseLast`.
     private static func readBaseBackup(before baseLast: UInt64, reaching end: UInt64, _ reader: BackupReader) throws
         -> (first: UInt64, BackupManifest, Broker)
     {

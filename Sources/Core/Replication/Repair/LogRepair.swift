@@ -137,10 +137,11 @@ final class LogRepair {
     }
 
     /// Truncates the log before damaged entries that keep the cluster without a leader: with them, this node can
-    /// neither campaign nor vote for a shorter log. Returns true if it truncates, which restarts the process. Another
-    /// node must have every entry that is known to be committed. Intact entries after the damaged `range` are removed
-    /// only if no member of `Raft.recoveryQuorum` can repair the range, and none of these entries is known to be
-    /// committed.
+    /// neither campaign nor vote for a shorter log. Returns true if it truncates, which restarts the process.
+    ///
+    /// If 7 and 10 of the entries 1 to 10 are damaged, it normally removes only 10. It removes 7 to 10 if no member of
+    /// `Raft.recoveryQuorum` can supply 7, and none of the four is known to be committed. In both cases it first waits
+    /// until some node is known to have all entries that are known to be committed (`Raft.isNothingAtRisk`).
     private func cutUnrepairableTail(from range: DamagedRange) -> Bool {
         let asked = consensus.otherMembers.filter { consensus.raft.recoveryQuorum.contains($0.rawValue) }
         let isLost = asked.allSatisfy { repair.reply(of: $0)?.neverSupplies(range.first) == true }

@@ -31,7 +31,7 @@ struct Handover {
     /// No system call waits for an empty pipe, so the pauses between the checks grow from nothing to 5 ms.
     private func waitForReader() throws(CommandError) {
         for round in 0... {
-            // The count comes after these two, because the reader may take the bytes just before it exits.
+            // Check this before counting the unread bytes, because the reader may take them just before it exits.
             let isOver = Interruption.isReceived || Self.hasEvent(POLLERR | POLLHUP)
             var unread: Int32 = 0
             guard ioctl(STDOUT_FILENO, UInt(kind == .pipe ? FIONREAD : TIOCOUTQ), &unread) == 0 else {

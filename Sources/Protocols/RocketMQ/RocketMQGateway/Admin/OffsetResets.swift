@@ -8,10 +8,12 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRocketMQWire
 
-/// Moves a group's positions in a topic. The leader resets them, and the nodes then tell the running consumers that
-/// pull, which would otherwise overwrite them. This type also finds offsets by time.
+/// Moves a group's positions in a topic. The leader resets them, and the nodes then notify the running push consumers,
+/// which would otherwise commit their old offsets again. (A push consumer sends pull requests internally.) The reset
+/// is refused while the group has pull consumers or Kafka consumers. This type also finds offsets by time.
 final class OffsetResets {
-    /// Time within which the same reset from another node counts as the tool's request to the second broker name.
+    /// `mqadmin` sends a reset to each broker name of the topic, so with a second broker name it arrives twice. Within
+    /// this time, the same reset from another node counts as that duplicate.
     private static let repeatTime = Duration.seconds(5)
 
     private unowned let gateway: RocketMQGateway
@@ -96,7 +98,7 @@ final class OffsetResets {
         try queue.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.describe, topic)
             let key = try topic.readableKey(partition, in: grant.shape)
-            // The end comes first. A message that arrives during the search is then not skipped.
+            // Read the end offset before the search, so that a message that arrives meanwhile is not skipped.
             let end = grant.partition(key.partition)?.lastStableOffset ?? 0
             findOffset(in: key, at: timestamp, grant, job) { found in
                 let offset = min(found, end)

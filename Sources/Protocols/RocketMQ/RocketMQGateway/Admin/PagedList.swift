@@ -56,6 +56,7 @@ struct PagedList {
         at position: Int, size: Int, version known: Int64?, _ job: AdminJob, row: @escaping (UInt32, AdminJob) -> Row?
     ) {
         let session = job.responder.session
+        // Skip the client's version: if its cursor is gone, an empty page with a different version makes it restart.
         session.listings.lastVersion += session.listings.lastVersion + 1 == known ? 2 : 1
         var start: ByteString = ""
         if position > 0 {
