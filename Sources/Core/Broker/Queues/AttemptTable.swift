@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Earlier attempts to finish a range of unsettled messages: deliveries, or checks of half messages.
 package struct Attempt: Equatable, Sendable {
-    /// What a subscription's consumer has last requested for the messages.
+    /// Last request that a subscription's consumer has made for the messages.
     package enum Mark: UInt8, Sendable, BinaryCodable {
         case none
         /// The consumer has set `due` itself.

@@ -105,7 +105,7 @@ package struct TakeReceipt: Hashable, Sendable {
     }
 }
 
-/// What a consumer wants done with messages that it holds.
+/// Kind of acknowledgement that a consumer gives for messages that it holds.
 package enum AckType: UInt8, Sendable, BinaryCodable {
     case accept
     /// The messages are delivered again: at once if they are locked, or else after a given time.

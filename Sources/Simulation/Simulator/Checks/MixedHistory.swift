@@ -64,7 +64,7 @@ final class MixedHistory {
         var mayLackCopies = false
     }
 
-    /// What clients have seen of one message in one queue, through all its dead-letterings and redrives. The sets hold
+    /// History of one message in one queue as clients saw it, through all dead-letterings and redrives. The sets hold
     /// values of `Copy.moves`: `acked == [1]` means that the message was acked as a dead letter.
     private struct Journey {
         /// Highest number of moves that a client has seen, and the logical time at which it first did.
