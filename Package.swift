@@ -21,6 +21,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Node", dependencies: ["Replication", "Broker", "Compaction"]),
         .target(name: "Backup", dependencies: ["Node"]),
         .target(name: "Bootstrap", dependencies: ["Node"]),
+        .target(name: "Migration", dependencies: ["Node"]),
         .target(name: "Queues", dependencies: ["NamePatterns", "Node"]),
     ],
     "Services": [
@@ -58,7 +59,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Listeners", dependencies: ["Configuration"]),
         .target(name: "Monitoring", dependencies: ["Backup", "Bootstrap", "Listeners"]),
         .target(name: "Definitions", dependencies: ["Monitoring"]),
-        .target(name: "Server", dependencies: ["ManagementAPI"]),
+        .target(name: "Server", dependencies: ["ManagementAPI", "Migration"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient"]),
         .target(name: "KafkaImport", dependencies: ["HoldfastClient"]),
         .target(name: "CLICore", dependencies: ["SystemIO", "KafkaImport", "NamePatterns", "Reports"]),
@@ -112,6 +113,7 @@ let tests: [Target] = [
     .testTarget(name: "LogStoreTests", dependencies: ["SystemIO", "SimulatedIO"]),
     .testTarget(name: "ReplicationTests", dependencies: ["Replication", "SimulatedIO"]),
     .testTarget(name: "NodeTests", dependencies: ["ObjectStorage", "Simulator", "TestSupport"]),
+    .testTarget(name: "MigrationTests", dependencies: ["Migration", "SimulatedIO", "TestSupport"]),
     .testTarget(name: "QueueSessionsTests", dependencies: ["QueueSessions", "TestSupport"]),
     .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "TestSupport"]),
     .testTarget(name: "GatewayCoreTests", dependencies: ["Simulator", "TestSupport"]),
@@ -170,7 +172,7 @@ let alwaysOptimised = ["Bytes", "NamePatterns", "Records", "SimulatedIO", "TidyT
 // These modules are not on the path of a message.
 let optimisedForSize = [
     "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
-    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports", "Backup", "Bootstrap", "KafkaImport",
+    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports", "Backup", "Bootstrap", "Migration", "KafkaImport",
 ]
 
 for target in package.targets where target.type != .system {

@@ -6,10 +6,10 @@ import HoldfastRecords
 extension FuzzTarget {
     static let brokerCommand = FuzzTarget(
         "broker-command", "commands as stored in the log; those that decode survive encoding",
-        seeds: { commands.map { $0.encode() } },
+        seeds: { commands.map { $0.encode(at: .highest) } },
         run: { input in
             guard let command = accepted({ try Command.decode(input) }) else { return }
-            require(try Command.decode(command.encode()) == command, "\(command) survives encoding")
+            require(try Command.decode(command.encode(at: .highest)) == command, "\(command) survives encoding")
         })
 
     static let brokerLog = FuzzTarget(
@@ -51,7 +51,7 @@ extension FuzzTarget {
             var seeds = [ByteSlice.joined(broker.encodeSnapshot())]
             for (number, command) in commands.enumerated() {
                 _ = try broker.apply(
-                    index: UInt64(number + 1), term: 1, timestamp: Int64(number), payload: command.encode())
+                    index: UInt64(number + 1), term: 1, timestamp: Int64(number), payload: command.encode(at: .highest))
                 seeds.append(.joined(broker.encodeSnapshot()))
             }
             return seeds
@@ -66,7 +66,8 @@ extension FuzzTarget {
             inspect(broker)
             for command in commands where broker.appliedIndex < .max {
                 _ = try broker.apply(
-                    index: broker.appliedIndex + 1, term: broker.appliedTerm, timestamp: 5, payload: command.encode())
+                    index: broker.appliedIndex + 1, term: broker.appliedTerm, timestamp: 5,
+                    payload: command.encode(at: .highest))
             }
         })
 
@@ -88,7 +89,7 @@ extension FuzzTarget {
     }
 
     private static func entry(_ command: Command, at timestamp: Int64) -> ByteSlice {
-        .joined([ByteWriter.bytes { $0.int64(timestamp) }, command.encode().counted])
+        .joined([ByteWriter.bytes { $0.int64(timestamp) }, command.encode(at: .highest).counted])
     }
 
     static var commands: [Command] {
@@ -191,7 +192,7 @@ extension FuzzTarget {
         let part = Replacement.Part(
             key: row.key, generation: 0, baseOffset: 0, nextOffset: 3, rowCount: 1, storedIndex: 4,
             purpose: .endOfCleaning(cleaning))
-        return Replacement(parts: [part], rows: [row])
+        return Replacement(parts: [part], rows: [row], at: .highest)
     }
 
     private static func item(_ producer: Int64?, sequence: Int32, at position: UInt32) -> ProduceItem {

@@ -106,7 +106,7 @@ extension FuzzTarget {
             var rows = SegmentOffsetIndex(first: indexed.first, last: indexed.last, chain: indexed.chain)
             let empty = ByteSlice.joined(OffsetIndexFile.encode(rows))
             for (number, command) in commands.enumerated() {
-                try rows.add(index: UInt64(number + 1), payload: command.encode())
+                try rows.add(index: UInt64(number + 1), payload: command.encode(at: .highest))
             }
             return [empty, .joined(OffsetIndexFile.encode(rows))]
         },

@@ -57,12 +57,12 @@ extension FuzzTarget {
         "forwarded-request", "a client's request as nodes forward it, with the identity of the client",
         seeds: {
             let client = ClientIdentity(principal: .user("a"), host: "h", listener: KafkaListener.saslSSL.listener)
-            return [ForwardedRequest(client: client, frame: ByteSlice(utf8: "frame")).bytes]
+            return [ForwardedRequest(client: client, frame: ByteSlice(utf8: "frame")).encoded(at: .highest)]
         },
         run: { input in
             let listeners = KafkaListener.allCases.map(\.listener)
             guard let request = accepted({ try ForwardedRequest(input, listeners: listeners) }) else { return }
-            let again = try ForwardedRequest(request.bytes, listeners: listeners)
+            let again = try ForwardedRequest(request.encoded(at: .highest), listeners: listeners)
             require(again.client == request.client && again.frame == request.frame, "it survives encoding")
         })
 }

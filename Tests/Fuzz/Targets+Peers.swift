@@ -9,13 +9,14 @@ import HoldfastRaft
 extension FuzzTarget {
     static let peerFrame = FuzzTarget(
         "peer-frame", "frames between nodes; those that decode survive encoding and decoding",
-        seeds: { PeerFrame.samples.map { .joined($0.encode(group: GroupID(0))) } },
+        seeds: { PeerFrame.samples.map { .joined($0.encode(group: GroupID(0), at: .highest)) } },
         run: { input in
             guard let decoded = accepted({ try PeerFrame.decode(input) }) else { return }
-            let encoded = ByteSlice.joined(decoded.frame.encode(group: decoded.group))
+            let encoded = ByteSlice.joined(decoded.frame.encode(group: decoded.group, at: .highest))
             let again = try PeerFrame.decode(encoded)
             require(
-                ByteSlice.joined(again.frame.encode(group: again.group)) == encoded, "\(decoded) survives encoding")
+                ByteSlice.joined(again.frame.encode(group: again.group, at: .highest)) == encoded,
+                "\(decoded) survives encoding")
         })
 
     /// Input: fragments and whole frames, each with its length in front.

@@ -57,7 +57,7 @@ extension FuzzTarget {
     private static func forwarded(_ frame: ByteSlice) -> ByteSlice {
         let listener = KafkaListener.plain.listener
         let client = ClientIdentity(principal: Principal.anonymous, host: "h", listener: listener)
-        return ForwardedRequest(client: client, frame: frame).bytes
+        return ForwardedRequest(client: client, frame: frame).encoded(at: .highest)
     }
 
     private static func request(_ arrival: UInt8, _ frame: ByteSlice) -> ByteSlice {

@@ -40,7 +40,7 @@ extension FuzzTarget {
         let consumer = ConsumerDescription(id: 1, tag: "c", options: ConsumerOptions(), prefetch: 2)
         let message = QueueMessage(exchange: "", routingKey: "q", properties: ByteSlice([0, 0]), body: ByteSlice([1]))
         var builder = MessageBatch.Builder()
-        builder.append(RoutableMessage(message), .mandatory)
+        builder.append(RoutableMessage(message), .mandatory, at: .highest)
         let batch = builder.finish()
         // The receipt is for offset 0 of queue 0, and needs an ack.
         var receipt = ByteReader(ByteSlice([UInt8](repeating: 0, count: 29) + [1]))
@@ -67,6 +67,7 @@ extension FuzzTarget {
         for (attachment, rest) in [(first, numbered[..<4]), (second, numbered[4...] + [.forget(through: 9), .end])] {
             for command in [.attach(attachment), .credit(1000)] + Array(rest) {
                 var frame = ByteWriter()
+                frame.beginMessage(at: .highest)
                 ProxyMessage.session(.commands(1, [command], size: 0)).encodeHead(into: &frame)
                 writer.uint16(UInt16(frame.count))
                 writer.bytes(frame.finish())

@@ -5,8 +5,35 @@ import Testing
     private let repository = Repository.current
 
     @Test func everyCodeAndArgumentHasALevel() throws {
-        let differences = try FormatFiles.differences("codes", present: FormatRule.names(in: repository.files))
+        // No cluster at a released level has written these codes, and nothing may take their numbers.
+        let retired = ["Command.Kind.testMark = 255"]
+        let present = FormatRule.names(in: repository.files) + retired
+        let differences = try FormatFiles.differences("codes", present: present)
         #expect(differences.isEmpty, Comment(rawValue: differences.joined(separator: "\n")))
+    }
+
+    /// A rule about levels has a name in `LevelRules`. The listed files carry levels, or convert the state.
+    @Test func levelsAreComparedInFewFiles() {
+        let allowed = [
+            "ClusterLevel.swift", "ClusterLevel+Coding.swift", "LevelRules.swift", "BrokerState+Upgrade.swift",
+            "Broker+Snapshot.swift", "Broker+Apply.swift", "Command+Coding.swift", "RepairedLog.swift",
+        ]
+        let sources = repository.files.filter { $0.path.hasPrefix("Sources/") && !$0.path.contains("/Simulation/") }
+        let found = sources.filter {
+            !allowed.contains(String($0.name)) && $0.codeLines.contains(where: Self.comparesLevel)
+        }
+        #expect(found.map(\.path) == [], "add a rule to LevelRules")
+        #expect(["if level >= .second {", "broker.level == ClusterLevel.first"].allSatisfy(Self.comparesLevel))
+    }
+
+    private static func comparesLevel(_ text: String) -> Bool {
+        let words = text.split { $0 == " " || $0 == "\n" }
+        return zip(words, words.dropFirst()).contains { comparison, operand in
+            guard ["<", "<=", "==", "!=", ">=", ">"].contains(comparison) else { return false }
+            let name = operand.trimmingPrefix("ClusterLevel").dropFirst().prefix(while: \.isLetter)
+            return ["migrated", "first", "second", "highest"].contains(name)
+                && (operand.hasPrefix("ClusterLevel.") || text.contains("evel \(comparison) \(operand)"))
+        }
     }
 
     @Test func everyCallHasGoldenSamples() throws {

@@ -14,6 +14,7 @@ enum Layers {
     static let services: Set<String> = ["Operations", "QueueSessions", "LeaderProxy", "GatewayCore"]
     private static let cores: Set<String> = [
         "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Bootstrap", "Backup",
+        "Migration",
     ]
 
     /// The modules of a node's process, from the bottom up.
@@ -48,6 +49,7 @@ enum Layers {
         ],
         "Backup": ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Replication", "Node"],
         "Bootstrap": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
+        "Migration": ["Bytes", "Ports", "LogStore", "Replication", "Node"],
         "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
         "Access": ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],

@@ -426,7 +426,9 @@ class Cluster:
         for node in nodes:
             if node.pid is None:
                 advice = ""
-                if "which this build cannot read" in node.log_tail(1):
+                if "this node supports only" in node.log_tail(1):
+                    advice = "\nAnother build has raised the level of this cluster. Start it with that build."
+                elif "which this build cannot read" in node.log_tail(1):
                     advice = (
                         f"\nAnother build created this cluster. Start from scratch with: "
                         f"cluster/up{name_flag(self.directory)} --fresh (deletes the data of all nodes)"

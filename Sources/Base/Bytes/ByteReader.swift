@@ -5,6 +5,8 @@
     /// Number of list elements that may still be read, in all lists together. A decoder sets this limit to save
     /// memory: a list element of one byte can take a hundred bytes in memory.
     package var remainingElements = Int.max
+    /// Cluster level at which the bytes were written; nil for a format without levels.
+    package var level: ClusterLevel?
 
     @inlinable package init(_ slice: ByteSlice) {
         self.slice = slice

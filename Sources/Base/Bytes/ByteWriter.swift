@@ -5,6 +5,8 @@
 @usableFromInline package struct ByteWriter: Sendable {
     @usableFromInline package var storage: ByteStorage
     @usableFromInline package var count: Int
+    /// Cluster level whose format is written; nil for a format without levels.
+    package var level: ClusterLevel?
 
     @inlinable package init(capacity: Int = 256) {
         storage = capacity == 0 ? ByteSlice.empty.storage : ByteStorage(capacity: capacity)

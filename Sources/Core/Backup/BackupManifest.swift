@@ -25,6 +25,8 @@ package struct BackupError: Error, CustomStringConvertible {
 package struct BackupManifest: Equatable, Sendable {
     private static let magic: UInt32 = 0x4846_424B
     private static let version: UInt32 = 11
+    /// Version of commit 0e4bb64e. Only its configuration differs.
+    private static let migratedVersion: UInt32 = 5
 
     package let cluster: ClusterID
     /// Index of the first log entry with records that are still needed; `last.index + 1` if no entry has any.
@@ -60,11 +62,11 @@ extension BackupManifest {
 
     /// Throws if `bytes` are an intact manifest with another format version.
     static func requireKnownVersion(_ bytes: ByteSlice) throws(BackupError) {
-        guard isIntact(bytes), bytes.uint32(at: 4) != version else { return }
+        guard isIntact(bytes), ![version, migratedVersion].contains(bytes.uint32(at: 4)) else { return }
         throw BackupError(
             "the backup has format version \(bytes.uint32(at: 4)), which this build cannot read. Another build of "
-                + "Holdfast wrote it, and it is unchanged. Restore it with that build, and write new backups to an "
-                + "empty directory")
+                + "Holdfast wrote it, and it is unchanged. Restore it with that build, and copy the topics into a new "
+                + "cluster with 'holdfast import kafka'. Write new backups to an empty directory")
     }
 
     package init(decoding bytes: ByteSlice) throws(BackupError) {
@@ -77,7 +79,7 @@ extension BackupManifest {
             last = LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64())
             stateLength = try reader.uint64()
             stateChecksum = try reader.uint32()
-            configuration = try GroupConfiguration(reading: &reader)
+            configuration = try GroupConfiguration(reading: &reader, isMigrated: bytes.uint32(at: 4) != Self.version)
             try reader.requireEnd()
         } catch {
             throw BackupError("the manifest cannot be decoded: \(error)")

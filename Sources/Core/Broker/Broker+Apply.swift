@@ -10,7 +10,7 @@ extension Broker {
         if index <= appliedIndex { throw .outOfOrder(index: index, applied: appliedIndex) }
         let (command, author): (Command, Principal)
         do {
-            (command, author) = try Command.decodeWithAuthor(payload)
+            (command, author) = try Command.decode(stored: payload, expectsMigrated: level == .migrated)
         } catch {
             throw .undecodable(index: index, error)
         }
@@ -121,13 +121,7 @@ extension BrokerState {
         case .routing(.declare(let exchange)) where exchange.type == .delayed: declare(delayed: exchange)
         case .routing(let command): routing.apply(command, directory, index: appliedIndex)
         case .backups(let command): apply(command)
-        case .testMark: setTestMark()
         }
-    }
-
-    private mutating func setTestMark() -> ApplyResult {
-        testMark = testMark ?? appliedIndex
-        return .done
     }
 
     private mutating func apply(_ command: TopicCommand, by author: Principal, _ changes: inout BrokerChanges)

@@ -15,7 +15,7 @@ extension Broker {
     package static func unknownSnapshotVersion(_ start: ByteSlice) -> UInt32? {
         guard start.count >= 2 else { return nil }
         let version = UInt32(start[0]) << 8 | UInt32(start[1])
-        return version == BrokerState.snapshotVersion ? nil : version
+        return ClusterLevel.all.contains { $0.snapshotVersion == version } ? nil : version
     }
 
     /// Hash of the state without offset indexes and `TermHistory`. It is equal after the same commands.
@@ -25,17 +25,20 @@ extension Broker {
     package func checksum() -> StateChecksum { state.encode(hasIndex: false).checksum }
 
     /// Snapshot version and level, which together define the encoding. Digests of different formats always differ.
-    package var digestFormat: UInt32 { UInt32(BrokerState.snapshotVersion) << 16 | UInt32(level.rawValue) }
+    package var digestFormat: UInt32 { UInt32(level.snapshotVersion) << 16 | UInt32(level.rawValue) }
+}
+
+extension ClusterLevel {
+    /// First field of a snapshot. It describes only the header, which ends with the level.
+    fileprivate var snapshotVersion: UInt16 { self == .migrated ? 24 : 27 }
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 27
-
-    fileprivate func encode(hasIndex: Bool) -> SnapshotWriter {
-        var snapshot = SnapshotWriter(hasIndex: hasIndex)
-        snapshot.writer.uint16(Self.snapshotVersion)
+    func encode(hasIndex: Bool) -> SnapshotWriter {
+        var snapshot = SnapshotWriter(hasIndex: hasIndex, level: level)
+        snapshot.writer.uint16(level.snapshotVersion)
         snapshot.writer.write(appliedIndex, appliedTerm, clock, unconfirmedSince, storageTimes)
-        snapshot.writer.uint16(level.rawValue)
+        snapshot.writer.write(max(level, .first))
         producers.encode(into: &snapshot)
         directory.encode(into: &snapshot)
         offsets.encode(into: &snapshot)
@@ -48,7 +51,7 @@ extension BrokerState {
         access.accounts.encode(into: &snapshot)
         access.keys.encode(into: &snapshot)
         access.epochs.encode(into: &snapshot)
-        access.tokenUsers.encode(into: &snapshot)
+        if snapshot.writer.has(.first) { access.tokenUsers.encode(into: &snapshot) }
         routing.encode(into: &snapshot)
         dedup.encode(into: &snapshot)
         locks.groups.encode(into: &snapshot)
@@ -59,27 +62,24 @@ extension BrokerState {
         formerReaders.encode(into: &snapshot)
         snapshot.writer.write(lastImport, backups)
         if hasIndex { snapshot.writer.write(terms) }
-        if level >= .test { snapshot.writer.write(testMark) }
         _ = snapshot.finish()
         return snapshot
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader) throws(DecodeError) {
         let version = try reader.uint16()
-        // A build with another snapshot version may apply some commands differently. If this node continued from such a
-        // snapshot, its state could diverge from that of the other nodes.
-        guard version == Self.snapshotVersion else {
-            throw .badValue("snapshot version, for this program,", Int64(version))
-        }
         appliedIndex = try reader.read()
         appliedTerm = try reader.read()
         clock = try reader.read()
         unconfirmedSince = try reader.read()
         storageTimes = try reader.read()
-        level = ClusterLevel(rawValue: try reader.uint16())
-        guard ClusterLevel.supportedInTests.contains(level) else {
-            throw .badValue("cluster level, for this program,", Int64(level.rawValue))
+        level = try reader.read()
+        // Commit 0e4bb64e called its formats level 1, too.
+        if version == ClusterLevel.migrated.snapshotVersion, level == .first { level = .migrated }
+        guard version == level.snapshotVersion else {
+            throw .badValue("snapshot version, for this program,", Int64(version))
         }
+        reader.level = level
         producers = try ProducerRegistry(from: &reader)
         directory = try TopicDirectory(from: &reader)
         offsets = try NameTable(from: &reader)
@@ -93,7 +93,7 @@ extension BrokerState {
         access.accounts = try AccountTable(from: &reader)
         access.keys = try NameTable(from: &reader)
         access.epochs = try NameTable(from: &reader)
-        access.tokenUsers = try TokenUsers(from: &reader)
+        if reader.has(.first) { access.tokenUsers = try TokenUsers(from: &reader) }
         routing = try RoutingTable(from: &reader, directory)
         dedup = try DedupWindows(from: &reader, directory)
         locks = try LockTable(from: &reader)
@@ -105,7 +105,6 @@ extension BrokerState {
         lastImport = try reader.read()
         backups = try reader.read()
         terms = try reader.read()
-        if level >= .test { testMark = try reader.read() }
         try reader.requireEnd()
         directory.resolveSettings(defaults: configs.topicDefaults)
         for topic in directory.topics {

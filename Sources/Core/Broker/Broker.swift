@@ -23,14 +23,12 @@ package struct Broker: Sendable {
 }
 
 extension Broker {
-    /// Format version for applying the next entry and for writing snapshots. The node sets it from Raft's configuration
-    /// entries.
+    /// Level for applying the next entry and for writing snapshots. The node sets it from Raft's configuration entries.
     package var level: ClusterLevel {
         get { state.level }
-        set { state.level = newValue }
+        set { if newValue != state.level { state.upgrade(to: newValue) } }
     }
-    /// Log index of the first `Command.testMark`; nil if there was none. Only `ClusterLevel.test` has it.
-    package var testMark: UInt64? { state.testMark }
+    package var rules: LevelRules { state.level.rules }
     /// Log index of the last entry applied; 0 before the first.
     package var appliedIndex: UInt64 { state.appliedIndex }
     package var appliedTerm: UInt64 { state.appliedTerm }

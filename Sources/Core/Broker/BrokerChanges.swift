@@ -93,7 +93,7 @@ extension Command {
         // A user's first login causes this command. It changes no password and no permission.
         case .accounts(.completeCredentials), .accounts(.setGroups): []
         case .access, .accounts: .access
-        case .imports, .backups, .testMark: []
+        case .imports, .backups: []
         case .rateQuotas: .rateQuotas
         case .configuration: .configuration
         }

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 struct BrokerState: Sendable {
-    var level = ClusterLevel.supported.upperBound
+    var level = ClusterLevel.highest
     var appliedIndex: UInt64 = 0
     var appliedTerm: UInt64 = 0
     var terms = TermHistory()
@@ -29,6 +29,4 @@ struct BrokerState: Sendable {
     var losses = ClusterLosses()
     var formerReaders = FormerReaders()
     var backups = BackupState()
-    /// See `Broker.testMark`.
-    var testMark: UInt64?
 }

@@ -1,21 +1,18 @@
 import HoldfastBytes
 
-/// Layout of a command: kind (u8), version (u8), fields (`BinaryCodable`). Each command has its own kind.
+/// Layout of a command: kind (u8), number of its level (u8), fields (`BinaryCodable`). Each command has its own kind.
 ///
 /// The *author* of a command is the principal who owns what it makes. An author that is not anonymous comes before the
-/// command, with a kind and a version of its own. A command with batches has no author.
+/// command, with a kind and a level of its own. A command with batches has no author.
 extension Command {
-    /// Version of the layout. All kinds of commands have this version.
-    static let version: UInt8 = 1
-
     enum Kind: UInt8 {
         case author = 254
-        case testMark = 255
     }
 
-    /// Encodes the command, without the batches that may follow it in the log entry.
-    package func encode(by author: Principal = .anonymous) -> ByteSlice {
-        var writer = ByteWriter(capacity: 128)
+    /// Encodes the command, without the batches that may follow it in the log entry. A command with batches keeps
+    /// the level of its `ProduceTable`.
+    package func encode(by author: Principal = .anonymous, at level: ClusterLevel) -> ByteSlice {
+        var writer = ByteWriter(capacity: 128, level: level)
         if author != .anonymous { writer.command(Kind.author, author) }
         switch self {
         case .records(let command): command.encode(into: &writer)
@@ -35,7 +32,6 @@ extension Command {
         case .subscriptions(let command): command.encode(into: &writer)
         case .routing(let command): command.encode(into: &writer)
         case .backups(let command): command.encode(into: &writer)
-        case .testMark: writer.command(Kind.testMark)
         }
         return writer.finish()
     }
@@ -46,27 +42,55 @@ extension Command {
         try decodeWithAuthor(payload).command
     }
 
-    static func decodeWithAuthor(_ payload: ByteSlice) throws(DecodeError) -> (command: Command, author: Principal) {
-        var reader = ByteReader(payload)
-        let kind = try readKind(&reader)
+    /// Like `decode`, for an entry that may be older than a migration. Such an entry has the number of level 1, too,
+    /// and lacks some of its fields.
+    package static func decode(stored payload: ByteSlice) throws(DecodeError) -> Command {
+        try decode(stored: payload, expectsMigrated: false).command
+    }
+
+    /// Tries the expected layout first. The expectation is wrong only if a damaged log has lost a change of level.
+    static func decode(stored payload: ByteSlice, expectsMigrated: Bool) throws(DecodeError)
+        -> (command: Command, author: Principal)
+    {
+        do {
+            return try decodeWithAuthor(payload, isMigrated: expectsMigrated)
+        } catch let refusal {
+            do { return try decodeWithAuthor(payload, isMigrated: !expectsMigrated) } catch { throw refusal }
+        }
+    }
+
+    static func decodeWithAuthor(_ payload: ByteSlice, isMigrated: Bool = false) throws(DecodeError)
+        -> (command: Command, author: Principal)
+    {
+        let written = try level(of: payload)
+        let level = isMigrated && written == .first ? .migrated : written
+        let kind = payload[0]
         switch ProduceTable.Kind(rawValue: kind) {
-        case .produce: return (.records(.produce(try ProduceTable(payload: payload))), .anonymous)
-        case .replacement: return (.records(.replace(try Replacement(payload: payload))), .anonymous)
-        case .transactionEnd: return (.transactions(.end(try TransactionEnd(payload: payload))), .anonymous)
-        case .queueUpdate: return (.queues(.update(try QueueUpdate(payload: payload))), .anonymous)
+        case .produce: return (.records(.produce(try ProduceTable(payload: payload, at: level))), .anonymous)
+        case .replacement: return (.records(.replace(try Replacement(payload: payload, at: level))), .anonymous)
+        case .transactionEnd: return (.transactions(.end(try TransactionEnd(payload: payload, at: level))), .anonymous)
+        case .queueUpdate: return (.queues(.update(try QueueUpdate(payload: payload, at: level))), .anonymous)
         case nil: break
         }
+        var reader = ByteReader(payload, level: level)
+        try reader.skip(2)
         guard kind == Kind.author.rawValue else { return (try decode(kind, from: &reader), .anonymous) }
         let author = try Principal(from: &reader)
-        let inner = try readKind(&reader)
+        let inner = try reader.uint8()
+        let number = try reader.uint8()
+        guard number == written.number else { throw .badValue("command version", Int64(number)) }
         return (try decode(inner, from: &reader), author)
     }
 
-    private static func readKind(_ reader: inout ByteReader) throws(DecodeError) -> UInt8 {
-        let kind = try reader.uint8()
-        let version = try reader.uint8()
-        if version != Self.version { throw .badValue("command version", Int64(version)) }
-        return kind
+    /// Level at which the command in `payload` was written.
+    package static func level(of payload: ByteSlice) throws(DecodeError) -> ClusterLevel {
+        var reader = ByteReader(payload)
+        try reader.skip(1)
+        let number = try reader.uint8()
+        guard number > 0, number <= ClusterLevel.highest.number else {
+            throw .badValue("command version", Int64(number))
+        }
+        return ClusterLevel.all[Int(number)]
     }
 
     private static func decode(_ kind: UInt8, from reader: inout ByteReader) throws(DecodeError) -> Command {
@@ -105,8 +129,6 @@ extension Command {
             command = .subscriptions(try SubscriptionCommand(kind, from: &reader))
         } else if let kind = BackupCommand.Kind(rawValue: kind) {
             command = .backups(try BackupCommand(kind, from: &reader))
-        } else if Kind(rawValue: kind) == .testMark {
-            command = .testMark
         } else {
             throw .badValue("command kind", Int64(kind))
         }
@@ -117,6 +139,7 @@ extension Command {
 
 extension ByteWriter {
     mutating func command<each Field: BinaryCodable>(_ kind: some RawRepresentable<UInt8>, _ field: repeat each Field) {
-        write(kind.rawValue, Command.version, repeat each field)
+        guard let level else { fatalError("a command is written without a level") }
+        write(kind.rawValue, max(level, .first).number, repeat each field)
     }
 }

@@ -4,14 +4,13 @@ extension Command {
     /// Returns an error if the command needs a higher level than `level`: some nodes may be unable to apply it.
     package func refusal(at level: ClusterLevel) -> BrokerError? {
         let needed = self.level
-        return needed > level ? .levelTooLow(needed: needed, current: level) : nil
+        return needed > max(level, .first) ? .levelTooLow(needed: needed, current: level) : nil
     }
 
     /// Lowest level at which every node applies the command in the same way. The switch has no default, so that a new
     /// command does not compile without a level.
     private var level: ClusterLevel {
         switch self {
-        case .testMark: .test
         case .topics(.create(_, _, _, let configs, _)): ConfigCatalog.ofTopics.level(of: configs.map(\.name))
         case .topics(.configure(_, let changes, _)): ConfigCatalog.ofTopics.level(of: changes.map(\.name))
         case .configuration(.set(.brokers, let changes, _)):

@@ -19,6 +19,4 @@ package enum Command: Equatable, Sendable {
     case virtualHosts(VirtualHostCommand)
     case subscriptions(SubscriptionCommand)
     case backups(BackupCommand)
-    /// Sets `Broker.testMark`, unless it is set already. It needs `ClusterLevel.test`.
-    case testMark
 }

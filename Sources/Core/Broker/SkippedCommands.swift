@@ -195,7 +195,7 @@ package struct SkippedCommands {
     package mutating func apply(
         _ payload: ByteSlice, index: UInt64, term: UInt64, timestamp: Int64, to broker: inout Broker
     ) throws -> ApplyResult {
-        let command = try Command.decode(payload)
+        let command = try Command.decode(stored: payload)
         let number = broker.nextTopicNumber
         // Whether the command may create a topic (true), may create none (false), or both. With any other outcome,
         // later topics could get different numbers than in the old cluster, so the command is a dependent.

@@ -46,7 +46,8 @@ extension LogStoreError: CustomStringConvertible {
         case .damaged(let path, let index): "entry \(index) in \(path) is damaged"
         case .unknownVersion(let path, let field, let value):
             "\(path) has \(field) \(value), which this build cannot read. Another build of Holdfast wrote this data, "
-                + "and it is unchanged. Use that build, or start with an empty directory"
+                + "and it is unchanged. Run that build. To leave an older one, start a new cluster in an empty "
+                + "directory, and copy the topics with 'holdfast import kafka'"
         }
     }
 }

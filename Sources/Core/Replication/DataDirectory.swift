@@ -131,7 +131,8 @@ package enum DataDirectory {
         _ log: LogStore, recovered: RecoveredLog, disk: any Disk, settings: ReplicationSettings,
         identity: NodeIdentity, machine: any StateMachine
     ) throws(NodeError) -> RestoredReplica {
-        machine.level = settings.levels.upperBound
+        // A log of level 1 may have commands before its first configuration.
+        machine.level = .first
         var history = ConfigurationLog(base: identity.membership)
         if let snapshot = recovered.snapshot {
             history = try SnapshotCodec.load(snapshot, of: log, from: disk, settings, into: machine)

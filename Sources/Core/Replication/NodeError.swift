@@ -40,6 +40,8 @@ package enum NodeError: Error, Sendable {
     case wrongDataDirectory(NodeID)
     /// The saved term is more than 2^32 ahead of the term of the last log entry.
     case impossibleTerm(UInt64, ofLastEntry: UInt64)
+    /// The data directory of an earlier build could not be converted.
+    case migration(DiskError)
     case unsupportedLevel(ClusterLevel, supported: ClosedRange<ClusterLevel>)
 }
 
@@ -119,6 +121,9 @@ extension NodeError: CustomStringConvertible {
         case .impossibleTerm(let term, let last):
             "term-and-vote has term \(term), more than 2^32 ahead of the log's term \(last); this data cannot be used. "
                 + Self.rejoinAdvice()
+        case .migration(let failure):
+            "the data of an earlier build could not be migrated: \(failure). Nothing is lost. Remove the cause, and "
+                + "start the node again. The migration needs free space for one copy of the snapshot"
         case .unsupportedLevel(let level, let supported):
             "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
                 + "that supports level \(level) ('holdfast version')"

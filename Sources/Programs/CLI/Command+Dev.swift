@@ -2,6 +2,7 @@ import Glibc
 import HoldfastCLICore
 import HoldfastConfiguration
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -98,7 +99,7 @@ private struct DevNode {
     /// Formats the directory if it is new. Returns the cluster key.
     private func prepareDirectory() throws -> ClusterKey? {
         let disk = try SystemDisk(root: configuration.data)
-        do { try Node.requireKnownVersion(on: disk) } catch { throw CommandError.failed("\(disk.root): \(error)") }
+        do { try Migration.requireKnownVersion(on: disk) } catch { throw CommandError.failed("\(disk.root): \(error)") }
         let files = try disk.list("").filter { $0.name != "lost+found" }
         if files.isEmpty {
             try disk.replace(Self.marker, with: [], directory: "")

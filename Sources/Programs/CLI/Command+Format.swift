@@ -2,6 +2,7 @@ import Glibc
 import HoldfastCLICore
 import HoldfastConfiguration
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -49,7 +50,7 @@ extension Command {
         Progress.show("formatting \(path)")
         do {
             let disk = try SystemDisk(root: path)
-            try Node.requireKnownVersion(on: disk)
+            try Migration.requireKnownVersion(on: disk)
             // Write the key first, so that a crash cannot leave a formatted node without a key.
             let names = NodeIdentity.fileNames + [Node.groupDirectory]
             if try !disk.list("").contains(where: { names.contains($0.name) }) {

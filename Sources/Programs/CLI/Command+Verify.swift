@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastPorts
 import HoldfastSystemIO
 
@@ -83,7 +84,16 @@ extension Command {
         }
     }
 
+    /// Throws if the directory has yet to be migrated, for a command that must not change it.
+    static func requireMigrated(_ disk: SystemDisk) throws {
+        guard try Migration.isNeeded(on: disk) else { return }
+        throw CommandError.failed(
+            "\(disk.root) is from an earlier build, and is unchanged. Run this command with that build, or start the "
+                + "node once with this one, which migrates the directory")
+    }
+
     private static func check(_ log: GroupLog) throws(CommandError) -> LogVerifier.Summary {
+        try namingErrors(with: log.disk.root) { try requireMigrated(log.disk) }
         switch LogVerifier().verify(log.disk, directory: log.name) {
         case .intact(let summary): return summary
         case .damaged(let problem): throw .failed("\(log.disk.root)/\(problem)")

@@ -24,7 +24,6 @@ extension Configuration {
         if spoolBytes != nil { settings.configureForSpool() }
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
-        settings.levels = levels
         settings.rewriteCheckInterval = rewriteCheckInterval
         // An entry that does not fit leaves the rest of its segment unused.
         settings.rewriteStepBytes = min(settings.rewriteStepBytes, segmentBytes / 16)

@@ -61,7 +61,6 @@ package struct Configuration: Sendable {
     package var allowsVolatileData: Bool
     package var cacheBytes: Int
     package var snapshotBytes: Int
-    package var levels: ClosedRange<ClusterLevel>
     /// Path of the `CutFile`; nil if the links of this node cannot be cut.
     package var cutFile: String?
     package var electionMilliseconds: Int
@@ -122,7 +121,6 @@ package struct Configuration: Sendable {
         allowsVolatileData = try values.boolean("allow-volatile-data")
         cacheBytes = try values.integer("cache-bytes")
         snapshotBytes = try values.integer("snapshot-bytes")
-        levels = try values.boolean("unsafe-test-level") ? ClusterLevel.supportedInTests : ClusterLevel.supported
         cutFile = try values.optionalText("unsafe-cut-file")
         electionMilliseconds = try values.integer("election-ms")
         heartbeatMilliseconds = try values.integer("heartbeat-ms")

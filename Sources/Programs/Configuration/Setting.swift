@@ -243,11 +243,8 @@ package struct Setting: Sendable {
 
     private static let testing: [Setting] = [
         Setting(
-            "unsafe-test-level", "true|false",
-            "for tests only: support the test cluster level, which cannot be rolled back", "false"),
-        Setting(
             "unsafe-cut-file", "PATH",
-            "for tests only: file in which cluster/cut lists the links to cut; requires a loopback peer-listen"),
+            "for tests only: file in which cluster/cut lists the links to cut; requires a loopback peer-listen")
     ]
 
     init(

@@ -1,9 +1,9 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Version of this build. It is not released yet.
+/// Version of this build.
 package enum Version {
-    package static let text = "0.1.0"
+    package static let text = "0.2.0"
     /// Cluster levels (format versions) that this build supports, as text such as "level 1".
     package static let levels = ClusterLevel.supported.words
 

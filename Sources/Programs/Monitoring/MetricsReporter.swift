@@ -68,7 +68,7 @@ package final class MetricsReporter: AdminHandler {
         page.gauge("holdfast_leader", "node id of the leader, 0 if unknown", status.leader?.rawValue ?? 0)
         page.gauge(
             "holdfast_cluster_level", "version of the storage formats that the cluster writes",
-            replica.level.rawValue)
+            replica.level.number)
         page.gauge("holdfast_ready", "1 if the node is ready to serve clients", context.isReady ? 1 : 0)
         page.gauge(
             "holdfast_client_ports_closed", "1 while the node refuses clients, because it cannot serve them",

@@ -89,8 +89,8 @@ package final class StatusReporter: AdminHandler {
         }
         let state: Report<StatusFields> = [
             \.role: "\(status.role)", \.term: status.term, \.leader: status.leader, \.ready: context.isReady,
-            \.rejoining: status.isRejoining, \.version: Version.text, \.level: replica.level.rawValue,
-            \.maxLevel: node.settings.levels.upperBound.rawValue, \.oldCopy: replica.isOldCopy, \.disk: disk,
+            \.rejoining: status.isRejoining, \.version: Version.text, \.level: replica.level.number,
+            \.maxLevel: node.settings.levels.upperBound.number, \.oldCopy: replica.isOldCopy, \.disk: disk,
             \.intakeStopped: status.areWritesBlocked, \.first: status.firstIndex, \.last: status.lastIndex,
             \.flushed: status.flushedIndex, \.commit: status.commitIndex, \.applied: status.appliedIndex,
             \.possibleLoss: replica.raft.possibleLoss.map { "\($0). \($0.advice)" },
@@ -147,9 +147,8 @@ package final class StatusReporter: AdminHandler {
             \.queues: queuesDocument(queues), \.pending: pendingDocument, \.spool: context.spool?.report,
             \.continuousBackup: continuousBackupDocument, \.shards: shardDocuments,
         ]
-        let testMark: Report<StatusFields> = broker.testMark.map { [\.testMark: $0] } ?? [:]
         let credentials = Report<StatusFields>(context.credentials?.document ?? [:])
-        return identity + nodeDocument + rest + testMark + credentials
+        return identity + nodeDocument + rest + credentials
     }
 
     /// Totals of all queues, and the first queues by name; nil on a node that does not lead.

@@ -57,7 +57,6 @@ package enum StatusFields {
     package static var spool: Field<Report<SpoolFields>?> { Field() }
     package static var continuousBackup: Field<Report<ContinuousBackupFields>?> { Field() }
     package static var shards: Field<[Report<ShardFields>]> { Field() }
-    package static var testMark: Field<Int64?> { Field() }
     /// The whole response to `/status?all=true`.
     package static var members: Field<[Report<MemberStatusFields>]?> { Field() }
     /// Whether the command line has got this report through another node.

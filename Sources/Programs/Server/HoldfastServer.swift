@@ -9,6 +9,7 @@ import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastLogStore
 import HoldfastManagementAPI
+import HoldfastMigration
 import HoldfastMonitoring
 import HoldfastNode
 import HoldfastOperations
@@ -52,7 +53,7 @@ package final class HoldfastServer {
         // A missing directory means a missing disk or a wrong path. Never create an empty one in its place.
         let disk = try Self.disk { () throws(DiskError) in try SystemDisk(root: configuration.data, creating: false) }
         try Self.disk { () throws(DiskError) in try disk.requireNotAbandoned() }
-        do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
+        try Self.migrate(disk, configuration, logger)
         let queue = try Self.startThreads(for: loop, disk)
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
@@ -276,6 +277,16 @@ extension HoldfastServer {
             return try body()
         } catch {
             throw .disk(error)
+        }
+    }
+
+    private static func migrate(_ disk: SystemDisk, _ configuration: Configuration, _ logger: LineLogger)
+        throws(ServerError)
+    {
+        do {
+            if try Migration.prepare(disk) { logger.info("the data of an earlier build was migrated") }
+        } catch {
+            throw .node(error, data: configuration.data)
         }
     }
 

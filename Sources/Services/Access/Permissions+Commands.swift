@@ -26,7 +26,7 @@ extension Permissions {
         case .configuration(.set(.group(let group), _, _)): try require(.alterConfigs, .group, group)
         // Only nodes make these commands.
         case .records, .producers, .offsets, .groups, .accounts, .imports, .clock, .queues, .routing, .virtualHosts,
-            .backups, .testMark:
+            .backups:
             throw .notAllowed(.cluster)
         }
     }

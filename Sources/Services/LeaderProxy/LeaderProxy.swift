@@ -79,7 +79,7 @@ package final class LeaderProxy {
     package var onRoom: (() -> Void)?
     let budget: ProxyBudget
     private let calls: PendingCalls
-    private var notificationHandlers: [CallID: (ByteSlice) -> Void] = [:]
+    private var notificationHandlers: [CallID: (ProxyPayload) -> Void] = [:]
     /// Whether the proxy keeps a connection to the leader. False until its first use.
     private var isActive = false
     private var pipes: Pipes?
@@ -170,16 +170,19 @@ package final class LeaderProxy {
         completion: @escaping (Result<Call.Response, OperationError>) -> Void
     ) {
         guard supports(Call.level) else {
-            return completion(.failure(.refused(.levelTooLow(needed: Call.level, current: replica.broker.level))))
+            return completion(.failure(.refused(.levelTooLow(needed: Call.level, current: level))))
         }
-        calls.add(Call.id, call.proxyPayload, for: usage, deadline: deadline) {
+        calls.add(Call.id, call.proxyPayload(at: level), for: usage, deadline: deadline) {
             completion($0.flatMap { Call.Response.decode(proxyPayload: $0) })
         }
         connect()
     }
 
+    /// Level at which messages are written.
+    package var level: ClusterLevel { max(replica.broker.level, .first) }
+
     /// Whether every node understands the messages of `level`.
-    func supports(_ level: ClusterLevel) -> Bool { level == .first || level <= replica.broker.level }
+    func supports(_ level: ClusterLevel) -> Bool { level <= self.level }
 
     /// Sets the handler for the leader's notifications of one kind. A notification that cannot be decoded counts as
     /// lost.
@@ -216,9 +219,10 @@ package final class LeaderProxy {
         _ kind: Call.Type,
         _ handler: @escaping (Call, CallingNode, @escaping (Result<Call.Response, OperationError>) -> Void) -> Void
     ) {
-        server.handlers[Call.id] = { payload, caller, respond in
+        server.handlers[Call.id] = { [unowned self] payload, caller, respond in
             switch Call.decode(proxyPayload: payload) {
-            case .success(let call): handler(call, caller) { respond($0.map { $0.proxyPayload }) }
+            case .success(let call):
+                handler(call, caller) { [level] in respond($0.map { $0.proxyPayload(at: level) }) }
             case .failure(let error): respond(.failure(error))
             }
         }

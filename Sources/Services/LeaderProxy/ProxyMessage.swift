@@ -39,7 +39,8 @@ struct ProxyStatus: Equatable {
     let time: Instant
 }
 
-/// Message on a `ProxyPipe`. Layout: kind u8, then the fields in declaration order. A payload takes the rest.
+/// Message on a `ProxyPipe`. Layout: the level (`ByteWriter.beginMessage`), kind u8, then the fields in declaration
+/// order. A payload takes the rest.
 /// A `deadline` is a time of the leader's monotonic clock, from which on the leader must not begin the request.
 enum ProxyMessage: Equatable {
     /// Maximum size of a batch, a call or a response, in bytes.
@@ -49,18 +50,17 @@ enum ProxyMessage: Equatable {
     /// Requests the outcome of a batch that was sent on an earlier connection.
     case find(BatchID)
     case outcome(BatchID, BatchOutcome)
-    case call(number: UInt64, CallID, deadline: Instant, payload: ByteSlice)
-    case response(number: UInt64, payload: ByteSlice)
+    case call(number: UInt64, CallID, deadline: Instant, payload: ProxyPayload)
+    case response(number: UInt64, payload: ProxyPayload)
     case failure(number: UInt64, OperationError)
-    case notification(CallID, payload: ByteSlice)
+    case notification(CallID, payload: ProxyPayload)
     case status(ProxyStatus)
     case session(SessionMessage)
 
     var payload: ByteSlice? {
         switch self {
-        case .append(_, _, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes),
-            .notification(_, let bytes):
-            bytes
+        case .append(_, _, _, let bytes): bytes
+        case .call(_, _, _, let payload), .response(_, let payload), .notification(_, let payload): payload.bytes
         case .find, .outcome, .failure, .status, .session: nil
         }
     }
@@ -105,10 +105,16 @@ extension ProxyMessage {
         case .outcome(let id, .notStored(let error)): writer.write(Kind.notStored, id, error)
         case .outcome(let id, .exceedsQuota(let owner)): writer.write(Kind.exceedsQuota, id, owner)
         case .outcome(let id, .unconfirmed(let error)): writer.write(Kind.unconfirmed, id, error)
-        case .call(let number, let id, let deadline, _): writer.write(Kind.call, number, id, deadline)
-        case .response(let number, _): writer.write(Kind.response, number)
+        case .call(let number, let id, let deadline, let payload):
+            writer.write(Kind.call, number, id, deadline)
+            writer.write(payload.level, since: .second)
+        case .response(let number, let payload):
+            writer.write(Kind.response, number)
+            writer.write(payload.level, since: .second)
         case .failure(let number, let error): writer.write(Kind.failure, number, error)
-        case .notification(let id, _): writer.write(Kind.notification, id)
+        case .notification(let id, let payload):
+            writer.write(Kind.notification, id)
+            writer.write(payload.level, since: .second)
         case .session(.commands(let client, let commands, let size)):
             writer.reserve(size)
             writer.write(Kind.commands, client, commands)
@@ -122,8 +128,12 @@ extension ProxyMessage {
     }
 
     init(decoding frame: ByteSlice) throws(DecodeError) {
-        var reader = ByteReader(frame)
+        var reader = try ByteReader(message: frame)
         func rest() throws(DecodeError) -> ByteSlice { try reader.bytes(reader.remaining) }
+        func payload() throws(DecodeError) -> ProxyPayload {
+            let level = try reader.read(since: .second, else: ClusterLevel.first)
+            return ProxyPayload(bytes: try rest(), level: level)
+        }
         switch try Kind(from: &reader) {
         case .append:
             self = .append(try reader.read(), deadline: try reader.read(), try reader.read(), payload: try rest())
@@ -139,10 +149,10 @@ extension ProxyMessage {
         case .unconfirmed: self = .outcome(try reader.read(), .unconfirmed(try reader.read()))
         case .call:
             self = .call(
-                number: try reader.read(), try reader.uint16(), deadline: try reader.read(), payload: try rest())
-        case .response: self = .response(number: try reader.read(), payload: try rest())
+                number: try reader.read(), try reader.uint16(), deadline: try reader.read(), payload: try payload())
+        case .response: self = .response(number: try reader.read(), payload: try payload())
         case .failure: self = .failure(number: try reader.read(), try reader.read())
-        case .notification: self = .notification(try reader.uint16(), payload: try rest())
+        case .notification: self = .notification(try reader.uint16(), payload: try payload())
         case .commands: self = .session(.commands(try reader.read(), try reader.read(), size: frame.count))
         case .events: self = .session(.events(try reader.read(), try reader.read(), size: frame.count))
         case .allAttached: self = .session(.allAttached)

@@ -121,11 +121,12 @@ final class ProxyPipe: SessionPipe {
         guard isOpen else { return }
         if let twin { return twin.enqueue(message) }
         guard supports(message.level) else {
-            fatalError("a proxy message of level \(message.level) is sent at level \(proxy.replica.broker.level)")
+            fatalError("a proxy message of level \(message.level) is sent at level \(level)")
         }
         let start = writer.count
         let payload = message.payload ?? .empty
         writer.uint32(0)
+        writer.beginMessage(at: level)
         message.encodeHead(into: &writer)
         writer.patch(UInt32(writer.count - start - 4 + payload.count), at: start)
         outputBytes += message.size
@@ -136,6 +137,8 @@ final class ProxyPipe: SessionPipe {
     func write(_ message: SessionMessage) {
         if let twin { twin.enqueue(ofSessions: message) } else { write(ProxyMessage.session(message)) }
     }
+
+    var level: ClusterLevel { proxy.level }
 
     func supports(_ level: ClusterLevel) -> Bool { proxy.supports(level) }
 

@@ -41,7 +41,8 @@ final class LogFiller {
     func fill(count: UInt64, start: (@escaping @Sendable () -> Void) throws -> () -> Void) throws {
         let create = Command.topics(
             .create(name: Self.topic, id: TopicID(high: 1, low: 1), partitionCount: 1, configs: []))
-        try write(log.saveHardState(term: Self.term, vote: nil) + log.append([try apply([create.encode()])]))
+        try write(
+            log.saveHardState(term: Self.term, vote: nil) + log.append([try apply([create.encode(at: broker.level)])]))
         let snapshotIndex = count - min(count / 2, UInt64(settings.snapshotIntervalEntries / 2))
         var finishIndexing: () throws -> Void = {}
         var sealedCount = 0
@@ -69,7 +70,9 @@ final class LogFiller {
         entries.reserveCapacity(Int(end - last.index))
         while last.index < end {
             let outcome = admission.admit(batch, to: PartitionKey(topic: topic, partition: 0), broker: broker, now: now)
-            guard let payload = admission.seal(index: last.index + 1) else { fatalError("LogFiller: \(outcome)") }
+            guard let payload = admission.seal(index: last.index + 1, at: broker.level) else {
+                fatalError("LogFiller: \(outcome)")
+            }
             entries.append(try apply(payload))
             admission.onApplied(through: last.index)
         }

@@ -198,7 +198,7 @@ struct CommandCodingTests {
         .backups(.timeline(.addWriter(token: 4))), .backups(.timeline(.mark(6, timeMs: 5))),
         .backups(.timeline(.addBaseBackup(KeptBaseBackup(base, madeAtMs: 9, format: 10)))),
         .backups(.timeline(.skip(first: 11))),
-        .backups(.timeline(.expire(before: 2))), .testMark,
+        .backups(.timeline(.expire(before: 2))),
         .records(.addRemoteSegment(PartitionKey(topic: 1, partition: 2), segment, generation: 3)),
         .backups(.timeline(.releaseRemoteSegments(through: 12))),
     ]
@@ -211,23 +211,54 @@ struct CommandCodingTests {
     private static let base = BaseBackup(
         first: 3, last: 4, timeMs: 5, stateLength: 6, writer: WriterID(index: 7, token: 8), counter: 9)
 
-    private var commandsOfLevel1: [Command] { commands.filter { $0.refusal(at: .first) == nil } }
+    private func commands(of level: ClusterLevel) -> [Command] {
+        commands.filter { $0.refusal(at: level) == nil }.map { $0.with(level) }
+    }
 
-    @Test func theCommandsOfLevel1KeepTheirLayout() throws {
-        for golden in try FormatFiles.samples("level-1/commands", present: commandsOfLevel1.map { $0.encode() }) {
-            let command = try Command.decode(golden)
-            #expect(commands.contains(command) && command.encode() == golden)
+    @Test(arguments: FormatFiles.levels) func commandsKeepTheirLayout(_ level: ClusterLevel) throws {
+        let present = commands(of: level).map { $0.encode(at: level) }
+        let samples = try FormatFiles.samples("commands", at: level, present: present)
+        for golden in samples {
+            #expect(try Command.decode(golden).encode(at: level) == golden && present.contains(golden))
+        }
+        #expect(Set(present.map { $0[0] }) == Set(samples.map { $0[0] }), "a kind has no sample; see Formats.md")
+    }
+
+    @Test(arguments: FormatFiles.levels) func snapshotsKeepTheirLayout(_ level: ClusterLevel) throws {
+        var broker = Broker()
+        broker.level = level
+        for (index, command) in zip(UInt64(1)..., commands(of: level)) {
+            _ = try broker.apply(index: index, term: 1, timestamp: 5, payload: command.encode(at: level))
+        }
+        let present = ByteSlice.joined(broker.encodeSnapshot())
+        for golden in try FormatFiles.samples("snapshot", at: level, present: [present]) {
+            #expect(ByteSlice.joined(try Broker(snapshot: golden).encodeSnapshot()) == golden)
         }
     }
 
-    @Test func theSnapshotsOfLevel1KeepTheirLayout() throws {
+    @Test func aSnapshotOfAnotherRevisionIsRefused() {
         var broker = Broker()
-        for (index, command) in zip(UInt64(1)..., commandsOfLevel1) {
-            _ = try broker.apply(index: index, term: 1, timestamp: 5, payload: command.encode())
+        broker.level = ClusterLevel(ClusterLevel.highest.number, revision: ClusterLevel.highest.revision + 1)
+        #expect(throws: DecodeError.badValue("cluster level, for this program,", Int64(broker.level.rawValue))) {
+            try Broker(snapshot: .joined(broker.encodeSnapshot()))
         }
-        for golden in try FormatFiles.samples("level-1/snapshot", present: [.joined(broker.encodeSnapshot())]) {
-            #expect(ByteSlice.joined(try Broker(snapshot: golden).encodeSnapshot()) == golden)
+    }
+
+    /// Such commands have the number of level 1, so only the state, or a failed decoding, tells them apart.
+    @Test func theCommandsOfAMigratedLogAreDecodedWithoutTheLaterFields() throws {
+        var shorter = 0
+        for command in commands(of: .first) {
+            let old = command.with(.migrated).encode(at: .migrated)
+            let decoded = try Command.decodeWithAuthor(old, isMigrated: true).command
+            #expect(decoded.encode(at: .migrated) == old)
+            guard old != command.encode(at: .first) else { continue }
+            shorter += 1
+            #expect(throws: DecodeError.self) { try Command.decode(old) }
+            #expect(try Command.decode(stored: old) == decoded)
+            // A damaged log may have lost the entry that sets either level.
+            #expect(try Command.decode(stored: command.encode(at: .first), expectsMigrated: true).command == command)
         }
+        #expect(shorter >= 3)
     }
 
     private static let withSubscriptions: QueueUpdate = {
@@ -388,11 +419,11 @@ struct CommandCodingTests {
     @Test func unknownKindOrVersionThrows() {
         let withTable: [ProduceTable.Kind] = [.produce, .transactionEnd, .replacement]
         let kinds = Set(
-            commands.map { $0.encode()[0] } + withTable.map(\.rawValue) + [Command.testMark.encode(by: .cluster)[0]])
+            commands.map { $0.encode()[0] } + withTable.map(\.rawValue) + [Command.Kind.author.rawValue])
         for kind in 0...UInt8.max {
             let known = kinds.contains(kind)
-            let error = #expect(throws: DecodeError.self) { try Command.decode(ByteSlice([kind, known ? 2 : 1])) }
-            #expect(error == .badValue(known ? "command version" : "command kind", known ? 2 : Int64(kind)))
+            let error = #expect(throws: DecodeError.self) { try Command.decode(ByteSlice([kind, known ? 9 : 1])) }
+            #expect(error == .badValue(known ? "command version" : "command kind", known ? 9 : Int64(kind)))
         }
     }
 
@@ -462,6 +493,28 @@ extension Command {
         switch self {
         case .records(.produce), .transactions(.end), .queues(.update): true
         default: false
+        }
+    }
+}
+
+extension Command {
+    /// The command with its table, if it has one, laid out for `level`.
+    fileprivate func with(_ level: ClusterLevel) -> Command {
+        switch self {
+        case .records(.produce(var table)):
+            table.level = level
+            return .records(.produce(table))
+        case .records(.replace(let old)):
+            return .records(.replace(Replacement(parts: old.parts, rows: old.table.items, at: level)))
+        case .queues(.update(var update)):
+            update.table.level = level
+            update.table.assignPositions(after: update.tail.count)
+            return .queues(.update(update))
+        case .transactions(.end(var end)):
+            end.table.level = level
+            end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
+            return .transactions(.end(end))
+        default: return self
         }
     }
 }

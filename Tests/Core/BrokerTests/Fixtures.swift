@@ -248,3 +248,19 @@ func names(_ command: Command) -> (machine: String, command: String) {
     let (machine, inner) = name(command)
     return (machine, name(inner).0)
 }
+
+extension Command {
+    func encode(by author: Principal = .anonymous) -> ByteSlice { encode(by: author, at: .highest) }
+}
+
+extension Admission {
+    mutating func seal(index: UInt64) -> [ByteSlice]? { seal(index: index, at: .highest) }
+}
+
+extension ProduceTable {
+    init(items: [ProduceItem], ids: LoggedIDs?) { self.init(items: items, ids: ids, level: .highest) }
+}
+
+extension Replacement {
+    init(parts: [Part], rows: [ProduceItem]) { self.init(parts: parts, rows: rows, at: .highest) }
+}

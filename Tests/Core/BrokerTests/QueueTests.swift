@@ -280,7 +280,7 @@ struct QueueTests {
         step.priorities?.extend(to: 9)
         step.priorities?.read(0..<1, priority: 3)
         let delivery = QueueUpdate(steps: [step])
-        #expect(try QueueUpdate(payload: delivery.encode()) == delivery)
+        #expect(try QueueUpdate(payload: delivery.encode(), at: delivery.table.level) == delivery)
     }
 
     @Test func higherPrioritiesGoFirstAndReturnedMessagesKeepTheirPlace() {

@@ -82,7 +82,7 @@ struct RemoteSegmentTests {
     @Test func theRemoteSegmentsOfLevel1KeepTheirLayout() throws {
         var tiered = try Tiered()
         let (segment, object) = try tiered.build(0..<50)
-        for golden in try FormatFiles.samples("level-1/remote-segment", present: [object]) {
+        for golden in try FormatFiles.samples("remote-segment", at: .first, present: [object]) {
             let found = RemoteSegmentIndex.describe(golden, as: segment.id, storedIndex: segment.storedIndex)
             #expect(found?.key == tiered.key && found?.segment == segment && golden == object)
         }

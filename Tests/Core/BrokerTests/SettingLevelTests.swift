@@ -23,9 +23,9 @@ struct SettingLevelTests {
 
     @Test func severalSettingsNeedTheHighestOfTheirLevels() {
         let later = ConfigDefinition(
-            name: "x", type: .boolean, defaultValue: "false", rule: .boolean, level: .test, documentation: "")
+            name: "x", type: .boolean, defaultValue: "false", rule: .boolean, level: .second, documentation: "")
         let catalog = ConfigCatalog.ofTopics + [later]
         #expect(catalog.level(of: ["retention.ms", "unknown"]) == .first)
-        #expect(catalog.level(of: ["retention.ms", "x"]) == .test)
+        #expect(catalog.level(of: ["retention.ms", "x"]) == .second)
     }
 }

@@ -119,7 +119,7 @@ import Testing
     }
 
     @Test(arguments: [-1, Int64.max, Int64.min]) func impossibleTimesAreRefused(_ time: Int64) throws {
-        let frame = PeerFrame.clock(milliseconds: time, requestedAt: .zero).encode(group: GroupID(0))
+        let frame = PeerFrame.clock(milliseconds: time, requestedAt: .zero).encode(group: GroupID(0), at: .first)
         #expect(throws: (any Error).self) { try PeerFrame.decode(frame[0]) }
     }
 }

@@ -18,7 +18,10 @@ import Testing
 
     @Test(arguments: [true, false]) func entriesOfQueuesFillAQuarter(isOfQueues: Bool) {
         let command: Command = isOfQueues ? .queues(.update(QueueUpdate(steps: []))) : .topics(.delete(1))
-        let payload = [command.encode(), ByteSlice([UInt8](repeating: 0, count: 1_000 - command.encode().count))]
+        let payload = [
+            command.encode(at: .highest),
+            ByteSlice([UInt8](repeating: 0, count: 1_000 - command.encode(at: .highest).count)),
+        ]
         var cache = EntryCache(isShortLived: QueueUpdate.isKind)
         for index in 1...500 as ClosedRange<UInt64> {
             cache.append(.make(after: 0, index: index, term: 1, kind: .command, timestamp: 0, payload: payload))

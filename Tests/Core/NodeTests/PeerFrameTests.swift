@@ -7,16 +7,27 @@ import Testing
 @testable import HoldfastReplication
 
 @Suite struct PeerFrameTests {
-    private let encoded = PeerFrame.samples.map { ByteSlice.joined($0.encode(group: GroupID(0))) }
-
-    @Test func eachKindHasASample() {
-        #expect(Set(encoded.map { $0[0] }) == Set((0...UInt8.max).filter { PeerFrameKind(rawValue: $0) != nil }))
+    private func encoded(at level: ClusterLevel) -> [ByteSlice] {
+        PeerFrame.samples.map { .joined($0.encode(group: GroupID(0), at: level)) }
     }
 
-    @Test func theFramesOfLevel1KeepTheirLayout() throws {
-        for golden in try FormatFiles.samples("level-1/peer-frames", present: encoded) {
-            #expect(encoded.contains(golden), "kind \(golden[0]) is written differently now")
-            #expect(ByteSlice.joined(try PeerFrame.decode(golden).frame.encode(group: GroupID(0))) == golden)
+    @Test func eachKindHasASample() {
+        #expect(
+            Set(encoded(at: .first).map { $0[0] }) == Set((0...UInt8.max).filter { PeerFrameKind(rawValue: $0) != nil })
+        )
+    }
+
+    @Test(arguments: FormatFiles.levels) func framesKeepTheirLayout(_ level: ClusterLevel) throws {
+        let present = encoded(at: level)
+        for golden in try FormatFiles.samples("peer-frames", at: level, present: present) {
+            #expect(present.contains(golden), "\(golden.array.prefix(4)) is written differently now")
+            #expect(ByteSlice.joined(try PeerFrame.decode(golden).frame.encode(group: GroupID(0), at: level)) == golden)
         }
+    }
+
+    @Test func aFrameOfAnotherRevisionIsRefused() {
+        let other = ClusterLevel(ClusterLevel.highest.number, revision: ClusterLevel.highest.revision + 1)
+        let frame = ByteSlice.joined(PeerFrame.notMember(configuration: 1).encode(group: GroupID(0), at: other))
+        #expect(throws: DecodeError.self) { try PeerFrame.decode(frame) }
     }
 }

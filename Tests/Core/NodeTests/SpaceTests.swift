@@ -180,7 +180,7 @@ import Testing
 
     @Test func aSpaceReportSurvivesItsEncoding() throws {
         let report = SpaceReport(space: DiskSpace(free: .max, total: 5), isLow: true)
-        let frame = PeerFrame.space(report).encode(group: GroupID(0))
+        let frame = PeerFrame.space(report).encode(group: GroupID(0), at: .first)
         guard case .space(let decoded) = try PeerFrame.decode(frame[0]).frame else {
             Issue.record("another frame")
             return

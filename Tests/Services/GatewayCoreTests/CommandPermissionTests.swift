@@ -106,7 +106,7 @@ struct CommandPermissionTests {
             .groups(.store(GroupGeneration(group: "g"))), .accounts(.delete(user: "u")),
             .imports(.setPolicies("/", [])), .clock(.confirm(1)), .queues(.declareInternal("q")),
             .routing(.delete(QueueName(host: "/", name: "e"), ifUnused: false)), .virtualHosts(.beginDeletion("v")),
-            .accounts(.setGroups(user: "oauth:u", UserGroups(["g"]))), .backups(.resumeExpiry), .testMark,
+            .accounts(.setGroups(user: "oauth:u", UserGroups(["g"]))), .backups(.resumeExpiry),
         ]
         let root = access.permissions(of: "root")
         #expect(table.allSatisfy { refusal(of: $0.command, for: root) == nil })

@@ -42,35 +42,47 @@ struct MessageFormatTests {
     }
 
     private static var proxyMessage: MessageFormat {
-        MessageFormat(name: "ProxyMessage") { bytes throws(DecodeError) in
-            let message = try ProxyMessage(decoding: bytes)
-            var writer = ByteWriter()
+        MessageFormat(name: "ProxyMessage") { bytes, level throws(DecodeError) in
+            var marked = ByteWriter()
+            marked.beginMessage(at: level)
+            marked.bytes(bytes)
+            let message = try ProxyMessage(decoding: marked.finish())
+            var writer = ByteWriter(level: level)
             message.encodeHead(into: &writer)
             writer.bytes(message.payload ?? .empty)
             return (message, writer.finish())
         }
     }
 
-    @Test func messagesKeepTheirLayout() throws {
+    @Test(arguments: FormatFiles.levels) func messagesKeepTheirLayout(_ level: ClusterLevel) throws {
         let formats = Self.formats
-        let lines = try FormatFiles.lines("messages") { formats.flatMap { $0.sampleLines() } }
+        let lines = try FormatFiles.lines("messages", at: level) { formats.flatMap { $0.sampleLines(at: level) } }
         for format in formats {
             let samples = lines.filter { $0.hasPrefix(format.name + " ") }
-            #expect(!samples.isEmpty, "no level has \(format.name); see Formats.md")
+            #expect(!samples.isEmpty || level != .highest, "no level has \(format.name); see Formats.md")
             for sample in samples {
                 let digits = Array(sample.split(separator: " ")[1].dropFirst(2))
                 let bytes = stride(from: 0, to: digits.count, by: 2).compactMap {
                     UInt8(String(digits[$0...$0 + 1]), radix: 16)
                 }
-                #expect(try format.line(of: ByteSlice(bytes)) == sample)
+                let present = try format.line(of: ByteSlice(bytes), at: level)
+                #expect(level == .highest ? present == sample : Self.line(present, hasValuesOf: sample), "\(sample)")
             }
         }
+    }
+
+    /// Whether `line` has the bytes and the values of an `earlier` line, in order. Later levels add fields.
+    private static func line(_ line: String, hasValuesOf earlier: String) -> Bool {
+        func values(_ text: String) -> [Substring] { text.split { " (),".contains($0) }.filter { !$0.hasSuffix(":") } }
+        var missing = values(earlier)[...]
+        for value in values(line) where value == missing.first { missing.removeFirst() }
+        return missing.isEmpty
     }
 }
 
 /// A decoder and its encoder. It finds its own samples, so they cover fields and cases that are added later.
 private struct MessageFormat {
-    typealias Coder = (ByteSlice) throws(DecodeError) -> (value: Any, encoded: ByteSlice)
+    typealias Coder = (ByteSlice, ClusterLevel) throws(DecodeError) -> (value: Any, encoded: ByteSlice)
 
     /// First bytes of the formats that begin with a constant, which no search would find.
     private static let magicNumbers = ["NameQuery.Response": "HFN1"]
@@ -79,12 +91,12 @@ private struct MessageFormat {
     let recode: Coder
 
     /// A line for each sample that has an enum case or a field that the earlier ones lack.
-    func sampleLines() -> [String] {
+    func sampleLines(at level: ClusterLevel) -> [String] {
         var random = SplitMix64(seed: 1)
         var seen: Set<String> = []
         var lines: [String] = []
         for _ in 0..<3_000 {
-            guard let (value, bytes) = sample(&random) else { continue }
+            guard let (value, bytes) = sample(&random, at: level) else { continue }
             var parts: Set<String> = [""]
             let text = Self.describe(value, parts: &parts)
             if !parts.isSubset(of: seen) { lines.append(line(bytes, text)) }
@@ -93,21 +105,21 @@ private struct MessageFormat {
         return lines
     }
 
-    func line(of bytes: ByteSlice) throws -> String {
+    func line(of bytes: ByteSlice, at level: ClusterLevel) throws -> String {
         var parts: Set<String> = []
-        let (value, encoded) = try recode(bytes)
+        let (value, encoded) = try recode(bytes, level)
         return line(encoded, Self.describe(value, parts: &parts))
     }
 
     private func line(_ bytes: ByteSlice, _ text: String) -> String { "\(name) 0x\(Self.hex(bytes)) \(text)" }
 
     /// Gives the decoder the fields that it asks for, one by one. A refused field is drawn again.
-    private func sample(_ random: inout SplitMix64) -> (value: Any, bytes: ByteSlice)? {
+    private func sample(_ random: inout SplitMix64, at level: ClusterLevel) -> (value: Any, bytes: ByteSlice)? {
         var fields = [Array(Self.magicNumbers[name, default: ""].utf8)]
         for _ in 0..<200 {
             let bytes = ByteSlice(Array(fields.joined()))
             do {
-                let (value, encoded) = try recode(bytes)
+                let (value, encoded) = try recode(bytes, level)
                 return encoded == bytes ? (value, bytes) : nil
             } catch {
                 switch error {
@@ -156,10 +168,10 @@ private struct MessageFormat {
 
 extension MessageFormat {
     init<Value: BinaryCodable>(_ type: Value.Type, name: String? = nil) {
-        self.init(name: name ?? "\(type)") { bytes throws(DecodeError) in
-            var reader = ByteReader(bytes)
+        self.init(name: name ?? "\(type)") { bytes, level throws(DecodeError) in
+            var reader = ByteReader(bytes, level: level)
             let value = try Value(from: &reader)
-            return (value, value.proxyPayload)
+            return (value, value.proxyPayload(at: level).bytes)
         }
     }
 }

@@ -40,7 +40,7 @@ struct Note: LeaderCall, LeaderNotification {
 struct LaterCall: LeaderCall {
     typealias Response = EmptyResponse
     static let id: CallID = 901
-    static let level = ClusterLevel.test
+    static let level = ClusterLevel(ClusterLevel.highest.number + 1, revision: 0)
 
     init() {}
     init(from reader: inout ByteReader) {}

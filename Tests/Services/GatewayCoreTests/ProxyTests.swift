@@ -197,7 +197,7 @@ struct ProxyTests {
         let hub = nodes.hub(try nodes.follower())
         var error: OperationError?
         hub.proxy.call(LaterCall(), deadline: .distantFuture) { if case .failure(let found) = $0 { error = found } }
-        #expect(error == .refused(.levelTooLow(needed: .test, current: .first)))
+        #expect(error == .refused(.levelTooLow(needed: LaterCall.level, current: .highest)))
     }
 
     /// Schedule 8.
@@ -237,11 +237,11 @@ struct ProxyTests {
             .invalidConfig(name: "a", value: "b", expected: "c"), .duplicateConfig(name: "a"), .keyMissing(at: [1, 2]),
             .headersTooLarge(size: 2, limit: 1), .timestampOutOfRange(timestamp: 1, now: 2, at: [3]),
             .invalidProducerEpoch(current: 4), .outOfOrderSequence(expected: nil), .tooMany("locks", limit: 5),
-            .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .test, current: .first),
+            .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .second, current: .first),
             .offsetMismatch(expected: 1, found: 2), .shardUnreachable(3, topic: "t"),
         ]
         for error in refusals.map(OperationError.refused) + [.reservedTopic(reason: "a"), .unknownTopic] {
-            #expect(OperationError.decode(proxyPayload: error.proxyPayload) == .success(error))
+            #expect(OperationError.decode(proxyPayload: error.proxyPayload(at: .highest)) == .success(error))
         }
     }
 }

@@ -11,6 +11,7 @@ import Testing
 
 /// Stands in for the node, the pipe to the leader and the protocol. So the tests need no node.
 private final class Surroundings: SessionHost, SessionPipe, Entropy, QueueSessionDelegate, QueueChannelDelegate {
+    let level = ClusterLevel.highest
     /// Sizes of the batches of publishes that were sent to a leader.
     var batches: [Int] = []
     var results: [PublishResult] = []

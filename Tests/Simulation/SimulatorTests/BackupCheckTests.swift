@@ -36,7 +36,7 @@ final class BackupCheckTests {
         index += 1
         let entry = LogEntry.make(
             after: 0, index: index, term: 1, kind: .command, timestamp: Int64(index) * 1_000,
-            payload: [command.encode()])
+            payload: [command.encode(at: .highest)])
         var changes = BrokerChanges()
         _ = try state.apply(
             index: index, term: 1, timestamp: entry.timestamp, payload: entry.payload[0], changes: &changes)

@@ -50,7 +50,7 @@ struct RemoteSegmentHistoryTests {
         var changes = BrokerChanges()
         index += 1
         _ = try state.apply(
-            index: index, term: 1, timestamp: 0, payload: Command.backups(.timeline(command)).encode(),
+            index: index, term: 1, timestamp: 0, payload: Command.backups(.timeline(command)).encode(at: .highest),
             changes: &changes
         )
         return try #require(state.backups.timeline)

@@ -102,6 +102,8 @@ def up(arguments: argparse.Namespace, directory: Path) -> int:
     for cluster in shards:
         cluster.format_and_start()
     leaders = [cluster.wait_ready(arguments.wait) for cluster in shards]
+    for cluster, leader in zip(shards, leaders):
+        raise_level(cluster, leader)
     if len(shards) == 1:
         print_nodes(shards[0], leaders[0])
         print_endpoints(shards[0])
@@ -110,6 +112,14 @@ def up(arguments: argparse.Namespace, directory: Path) -> int:
         print_shards(shards, leaders)
     print_build_note(shards[0])
     return 0
+
+
+def raise_level(cluster: Cluster, leader: Node) -> None:
+    """Finishes the upgrade of a cluster whose data is from an earlier build."""
+    statuses = [node.status() or {} for node in cluster.nodes]
+    level = (leader.status() or {}).get("level", 0)
+    if level and all(status.get("maxLevel", 0) > level for status in statuses):
+        print(f"{cluster.change('upgrade').strip()}; a build of level {level} cannot run it any more")
 
 
 def create_shards(arguments: argparse.Namespace, directory: Path) -> None:

@@ -1,259 +1,133 @@
-"""This build reads the golden data directory and backup of level 1; see Formats.md."""
+"""This build opens the data that the released builds have written; see Formats.md."""
 
-import os
+import hashlib
+import json
 import shutil
-import tarfile
+from contextlib import closing
 
 import pytest
 
-from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.keys import key_file
 from holdfast_cluster.paths import REPOSITORY
-from holdfast_cluster.remoting import Connection
-from holdfast_cluster.share_wire import ACCEPT, ShareMember
-from holdfast_cluster.testing.amqp_client import Client, bodies
-from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.backups import SEGMENTS, SMALL, begin, read, restore, transactional, write
-from holdfast_cluster.testing.clusters import kafka_ports, metric
+from holdfast_cluster.testing import stored_cluster
+from holdfast_cluster.testing.backups import SEGMENTS, restore
 from holdfast_cluster.testing.commands import holdfast
-from holdfast_cluster.waiting import wait_until
-from holdfast_cluster.wire import create_topic
+from holdfast_cluster.testing.folder_bucket import FolderBucket
+from holdfast_cluster.testing.stored_state import SERVE, check_state
 
-ARCHIVE = REPOSITORY / "Tests" / "Formats" / "level-1" / "files.tar.xz"
-# Nothing may expire, however old the files become.
-SERVE = (
-    *SMALL["serve_options"],
-    "--offset-retention-minutes",
-    "52560000",
-    "--authorization",
-    "true",
-    "--super-users",
-    "User:ANONYMOUS",
-    "--amqp-authentication",
-    "false",
-    "--rocketmq-authentication",
-    "false",
-)
-LONGEST_WINDOW = {"x-dedup-window-ms": 315_360_000_000}
-COUNT, SIZE = 50, 50_000
+FORMATS = REPOSITORY / "Tests" / "Formats"
+# The first 16 digits of each file's SHA-256. If one differs, restore the file: users have data in these formats.
+RELEASED = {
+    "0e4bb64e/cluster.tar.xz": "bb9c702ba4556f1e",
+    "level-1/cluster.tar.xz": "62ef2ed61fc52d3d",
+    "level-1/codes": "488ad9a61dc8e081",
+    "level-1/commands": "c61d991025702c3a",
+    "level-1/files.tar.xz": "0cfccc8f2effee89",
+    "level-1/messages": "9e01cbe698b5db03",
+    "level-1/names": "734c0633fb63b0dc",
+    "level-1/peer-frames": "618e25847d45aa96",
+    "level-1/remote-segment": "23193f49cfebbe02",
+    "level-1/settings": "539302ddd45c83e7",
+    "level-1/snapshot": "537ae673bdda9494",
+}
 
 
-def ask(cluster, *words):
-    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, given="secret\n")
+@pytest.fixture(params=["0e4bb64e", "level-1"])
+def stored(request, scratch):
+    """Folder with the files of `stored_cluster.fill`."""
+    shutil.unpack_archive(FORMATS / request.param / "cluster.tar.xz", scratch)
+    return scratch
 
 
-def add_state(cluster, name):
-    producer = transactional(cluster)
-    begin(producer, name.encode())
-    producer.commit_transaction(30)
-    begin(producer, b"aborted")
-    producer.abort_transaction(30)
-    ask(cluster, "user", "set", name)
-    ask(cluster, "acl", "add", "--user", name, "--operation", "read", "--topic", "t")
-    ask(cluster, "group", "reset-offsets", name, "--topic", "paid", "--to", 1, "--create")
-    ask(cluster, "quota", "set", "--user", name, "producer_byte_rate=1000")
-    add_queues(cluster, name)
-    add_failed_delivery(cluster, f"{name} failed")
-    add_rocketmq_state(cluster, name)
-    publish_with_ids(cluster, name)
-    add_shared_message(cluster, name)
-    add_virtual_host(cluster, name)
-    add_subscription(cluster, name)
+@pytest.fixture
+def stored_bucket(stored):
+    with closing(FolderBucket(stored / "bucket")) as bucket:
+        yield bucket
 
 
-def add_subscription(cluster, name):
-    """Leaves three records: 0 was delivered once, 1 is acknowledged, and 2 was never delivered."""
-    topic = f"shared-{name}"
-    ask(cluster, "topic", "create", topic, "--partitions", 1)
-    ask(cluster, "topic", "configure", topic, "retention.ms=-1")
-    holdfast(cluster, "produce", "--topic", topic, "--bootstrap", cluster.bootstrap, given="0\n1\n2\n")
-    with ShareMember(cluster.leader().kafka_port, topic, topic) as member:
-        member.configure(auto_offset_reset="earliest")
-        member.share_fetch(count=2)
-        assert member.acknowledge((1, 1, [ACCEPT])) == 0
+def adopt(cluster, node, data):
+    node.directory.mkdir()
+    shutil.copytree(data, node.data)
+    shutil.copy(key_file(cluster), node.data)
+    cluster.shape.formatted.append(node.number)
 
 
-def check_subscription(cluster, name):
-    with ShareMember(cluster.leader().kafka_port, f"shared-{name}", f"shared-{name}") as member:
-        taken = []
-        wait_until(lambda: taken.extend(member.share_fetch().acquired) or len(taken) >= 2, 30, "two records")
-        assert taken == [(0, 0, 2), (2, 2, 1)]
+def test_the_files_of_released_formats_are_unchanged():
+    folders = {name.split("/")[0] for name in RELEASED}
+    files = [path for folder in folders for path in (FORMATS / folder).iterdir()]
+    found = {f"{path.parent.name}/{path.name}": hashlib.sha256(path.read_bytes()).hexdigest()[:16] for path in files}
+    assert found == RELEASED
 
 
-def add_virtual_host(cluster, name):
-    """Imports a virtual host with a user, a policy and a stream. Leaves a message that is due after the node's exit."""
-    host = {"vhost": name, "durable": True}
-    definitions = {
-        "vhosts": [{"name": name}],
-        "users": [{"name": f"{name} user", "password": "secret", "tags": ["monitoring"]}],
-        "permissions": [{"user": f"{name} user", "vhost": name, "configure": "^a", "write": ".*", "read": ""}],
-        "policies": [{"name": "p", "vhost": name, "pattern": "", "definition": {"max-length-bytes": 100_000}}],
-        "queues": [{"name": "events", "arguments": {"x-queue-type": "stream"}, **host}],
-        "exchanges": [
-            {"name": "later", "type": "x-delayed-message", "arguments": {"x-delayed-type": "fanout"}, **host}
-        ],
-        "bindings": [{"source": "later", "destination": "events", "destination_type": "queue", "vhost": name}],
-    }
-    assert not Api(cluster.leader(), admin_token(cluster))("/definitions/import", definitions=definitions)["refusal"]
-    with Client(cluster.leader().amqp_port, virtual_host=name) as client:
-        client.publish("", name.encode(), exchange="later", headers={"x-delay": 20_000})
+@pytest.mark.slow(seconds=15)
+@pytest.mark.essential
+def test_the_nodes_and_the_spool_of_a_released_build_are_opened(new_cluster, stored, stored_bucket):
+    def prepare(cluster):
+        cluster.shape.cluster_id = json.loads((stored / "notes.json").read_text())["cluster"]
+        for node in cluster.nodes:
+            adopt(cluster, node, stored / f"node-{node.number}")
 
-
-def check_virtual_host(cluster, name):
-    api = Api(cluster.leader(), admin_token(cluster))
-    [user] = [user for user in api("/users")["users"] if user["name"] == f"{name} user"]
-    assert user["tags"] == ["monitoring"] and user["permissions"][0]["configure"] == "^a"
-    assert api.until(lambda queue: queue["ready"] == 1, "/queue", name="events", vhost=name)["policy"] == "p"
-
-
-def add_shared_message(cluster, name):
-    """Leaves a message that two queues share, at different offsets."""
-    with Client(cluster.leader().amqp_port) as client:
-        for queue in ("left", "right"):
-            client.channel.queue_declare(queue, durable=True)
-            client.channel.queue_bind(queue, "amq.direct", "both")
-        client.publish("right", b"own")
-        client.publish("both", name.encode(), exchange="amq.direct")
-
-
-def publish_with_ids(cluster, *ids):
-    """Publishes to a queue with deduplication. Returns the number of its messages."""
-    with Client(cluster.leader().amqp_port) as client:
-        client.channel.queue_declare("once", durable=True, arguments=LONGEST_WINDOW)
-        for one in ids:
-            client.publish("once", b"", message_id=one)
-        return client.ready("once")
-
-
-def add_rocketmq_state(cluster, name):
-    """Leaves an access key, a lock, a delayed message and a half message."""
-    holdfast(cluster, "user", "set-key", name, "--admin", cluster.admin, given="secret-of-the-key\n")
-    with Connection(cluster.leader().rocketmq_port) as raw:
-        assert raw.lock(name, "t", [0]).json()["lockOKMQSet"]
-        raw.send("waiting", name.encode(), 0, {"TIMER_DELAY_SEC": 60}).ok()
-        raw.send_half("waiting", b"half", name)
-
-
-def check_rocketmq_state(cluster):
-    """The pending messages may have become due or been parked since the files were written."""
-    node = cluster.leader()
-    keys = holdfast(cluster, "user", "list-keys", "--admin", cluster.admin)
-    with Connection(node.rocketmq_port) as raw:
-        for name in ("early", "late"):
-            assert name in keys and raw.lock(name, "t", [0]).json()["lockOKMQSet"] == []
-        wait_until(
-            lambda: metric(node, "holdfast_delayed_messages") + raw.end_offset("waiting") == 2,
-            30,
-            "both delayed messages",
-        )
-    wait_until(
-        lambda: sum(metric(node, f"holdfast_half_messages_{kind}") for kind in ("open", "parked")) == 2,
-        30,
-        "both half messages",
-    )
-
-
-def add_failed_delivery(cluster, queue):
-    with Client(cluster.leader().amqp_port) as client:
-        client.channel.queue_declare(queue, durable=True)
-        client.publish(queue, b"failed")
-        client.channel.basic_reject(client.take(queue).tag, requeue=True)
-        client.wait_ready(queue, 1)
-
-
-def add_queues(cluster, name):
-    """Leaves messages 0, 3 and 4 in a queue, of which 0 was delivered. Message 1 is acked, and 2 is a dead letter."""
-    with Client(cluster.leader().amqp_port) as client:
-        channel = client.channel
-        channel.exchange_declare(name, "topic", durable=True, arguments={"alternate-exchange": "amq.fanout"})
-        channel.exchange_bind(name, "amq.headers", arguments={"x-match": "any", "for": name})
-        channel.queue_declare(f"{name} dead", durable=True)
-        channel.queue_declare(
-            name, durable=True, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name} dead"}
-        )
-        channel.queue_bind(name, name, "job.*")
-        client.publish("job.a", b"0", b"1", b"2", b"3", b"4", exchange=name, headers={"number": 7}, message_id="m")
-        taken = [client.take(name) for _ in range(3)]
-        channel.basic_ack(taken[1].tag)
-        channel.basic_reject(taken[2].tag, requeue=False)
-        client.wait_ready(f"{name} dead", 1)
-
-
-def check_queues(cluster, name):
-    with Client(cluster.leader().amqp_port) as client:
-        client.publish("job.b", b"5", exchange="amq.headers", headers={"for": name})
-        messages = client.drain(name)
-        assert bodies(messages) == [b"0", b"3", b"4", b"5"]
-        first = messages[0]
-        assert first.method.redelivered and (first.method.exchange, first.method.routing_key) == (name, "job.a")
-        assert first.headers["number"] == 7 and first.properties.message_id == "m"
-        [dead] = client.drain(f"{name} dead")
-        assert dead.body == b"2" and dead.headers["x-first-death-queue"] == name
-
-
-def write_archive(new_cluster, scratch):
-    """The state named "early" is in the snapshot, and that named "late" only in the log."""
-    cluster = new_cluster(nodes=1, format_options=SEGMENTS, serve_options=(*SERVE, "--snapshot-bytes", str(2 << 20)))
-    data = cluster.nodes[0].data
-    for topic in ("t", "paid", "waiting"):
-        create_topic(kafka_ports(cluster), topic, 1)
-        ask(cluster, "topic", "configure", topic, "retention.ms=-1")
-    add_state(cluster, "early")
-    # This session and its queue are in the snapshot and in the backup.
-    with Client(cluster.leader().amqp_port) as client:
-        client.channel.queue_declare("own", exclusive=True, arguments=LONGEST_WINDOW)
-        client.publish("own", b"", message_id="m")
-        write(cluster, COUNT, SIZE)
-        wait_until(lambda: {".idx", ".rows", ".snapshot"} <= {one.suffix for one in data.rglob("*")}, 30, "all files")
-        add_state(cluster, "late")
-        holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
-    cluster.stop_all()
-    (data / "cluster.key").unlink()
-    with tarfile.open(scratch / ARCHIVE.name, "x:xz") as archive:
-        archive.add(data, "data")
-        archive.add(scratch / "backup", "backup")
-    (scratch / ARCHIVE.name).replace(ARCHIVE)
+    options = stored_cluster.serve_options(stored_bucket)
+    cluster = new_cluster(prepare=prepare, format_options=SEGMENTS, serve_options=options)
+    assert cluster.leader().status()["level"] == 1
+    stored_cluster.wait_for_equal_states(cluster)
+    assert "holdfast cluster upgrade" in holdfast(cluster, "status", "--admin", cluster.admin)
+    cluster.change("upgrade")
+    stored_cluster.check(cluster, stored)
+    stored_cluster.check_spool(cluster, stored / "spool")
+    # A new node gets the old entries, and indexes them itself.
+    cluster.grow()
+    stored_cluster.wait_for_equal_states(cluster)
+    for node in cluster.nodes:
+        assert "finding=" not in node.log.read_text()
 
 
 @pytest.mark.slow
-@pytest.mark.xdist_group("formats")
+@pytest.mark.essential
+@pytest.mark.parametrize("source", ["backup", "bucket"])
+def test_a_backup_of_a_released_build_is_restored(new_cluster, stored, stored_bucket, source):
+    backup, *flags = (stored / "backup",) if source == "backup" else (stored_bucket.url_of_bucket, *stored_bucket.flags)
+
+    def prepare(cluster):
+        holdfast(cluster, "verify", backup, *flags)
+        cluster.nodes[0].directory.mkdir()
+        segments = ("--remote-segments-in", stored_bucket.url_of_bucket) if source == "backup" else ()
+        restore(cluster, backup, cluster.nodes[0].data, *stored_bucket.flags, *segments)
+        cluster.shape.formatted.append(1)
+
+    cluster = new_cluster(nodes=1, prepare=prepare, serve_options=stored_cluster.serve_options(stored_bucket))
+    assert cluster.leader().status()["level"] == 1
+    stored_cluster.check(cluster, stored)
+
+
+@pytest.mark.slow
+def test_commands_that_only_read_do_not_migrate(cluster, scratch):
+    shutil.unpack_archive(FORMATS / "0e4bb64e" / "cluster.tar.xz", scratch)
+    data = scratch / "node-1"
+    before = {path: path.read_bytes() for path in data.rglob("*") if path.is_file()}
+    salvage = ("recover", "--salvage", "--accept-loss", "--data", data, "--to", scratch / "copy")
+    for words in (("verify", data), ("recover", "--data", data), salvage):
+        assert "is from an earlier build" in holdfast(cluster, *words, code=1)
+    assert {path: path.read_bytes() for path in data.rglob("*") if path.is_file()} == before
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("source", ["data", "backup"])
-def test_the_golden_files_are_read(new_cluster, scratch, source):
-    if os.environ.get("CLUSTER_WRITE_FORMATS") and source == "data":
-        write_archive(new_cluster, scratch)
-    shutil.unpack_archive(ARCHIVE, scratch)
+def test_the_single_node_of_level_1_is_opened(new_cluster, scratch, source):
+    shutil.unpack_archive(FORMATS / "level-1" / "files.tar.xz", scratch)
 
     def prepare(cluster):
         node = cluster.nodes[0]
-        node.directory.mkdir()
         holdfast(cluster, "verify", scratch / source)
-        if source == "backup":
-            restore(cluster, scratch / source, node.data)
-        else:
-            (scratch / source).rename(node.data)
-            shutil.copy(key_file(cluster), node.data)
+        if source == "data":
+            return adopt(cluster, node, scratch / source)
+        node.directory.mkdir()
+        restore(cluster, scratch / source, node.data)
         cluster.shape.formatted.append(1)
 
     cluster = new_cluster(nodes=1, prepare=prepare, serve_options=SERVE)
     assert cluster.leader().status()["level"] == 1
-    # This comes first, because the locks expire a minute after the start.
-    check_rocketmq_state(cluster)
-    assert read(cluster) == [b"v" * SIZE] * COUNT
-    assert read(cluster, "paid") == [b"early", b"late"]
-    for kind in ("user", "acl", "group", "quota"):
-        listing = ask(cluster, kind, "list")
-        assert "early" in listing and "late" in listing, listing
-    for name in ("early", "late"):
-        check_queues(cluster, name)
-    counting = {"capabilities": {"holdfast.delivery_count": True}}
-    with Client(cluster.leader().amqp_port, client_properties=counting) as client:
-        assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
-    assert publish_with_ids(cluster, "early", "late", "new") == 3
-    assert read(cluster, "left") == [b"early", b"late"]
-    with Client(cluster.leader().amqp_port) as client:
-        assert bodies(client.drain("right")) == [b"own", b"early", b"own", b"late"]
-    for name in ("early", "late"):
-        check_virtual_host(cluster, name)
-        check_subscription(cluster, name)
+    check_state(cluster)
     # A file that this build could not read would have been made again.
     log = cluster.nodes[0].log.read_text()
     assert "finding=" not in log and "ERROR" not in log, log

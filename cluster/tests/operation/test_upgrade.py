@@ -1,11 +1,15 @@
 """A running cluster changes its build node by node.
 
-The later build is either this program with `--unsafe-test-level true`, or another program. That one is compiled with
-later_build.patch, which adds level 2 with a topic setting and a proxy message that this program lacks.
+The earlier build is a released commit, which is compiled from Git. The later build is compiled with later_build.patch,
+which adds a level with a nested field, a topic setting and a proxy message that this program lacks.
 """
 
 import itertools
+import shutil
+import subprocess
 import threading
+import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,13 +17,19 @@ from pika.exceptions import AMQPError
 
 from holdfast_cluster.builds import DEVELOPMENT, Progress, copy_package
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.planted.main import patched_files
 from holdfast_cluster.processes import lock
 from holdfast_cluster.remoting import SUCCESS, Connection
+from holdfast_cluster.testing import spooling, stored_cluster
 from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
-from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers
+from holdfast_cluster.testing.backups import SEGMENTS, await_upload, read, restored, write
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, leader_and_followers
 from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.folder_bucket import FolderBucket
+from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.writers import PARTITIONS, finish_and_judge, start_writer, wait_more
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import WireError, create_topic
@@ -72,21 +82,63 @@ def publish(client, body):
     return True
 
 
+def send(raw, body):
+    return raw.send("orders", body).code == SUCCESS
+
+
 @pytest.fixture
-def loaded(new_cluster):
-    """A cluster at level 1, its Kafka writer, its AMQP sender and its RocketMQ sender."""
-    cluster = new_cluster(serve_options=OPTIONS)
-    create_topic(kafka_ports(cluster), "t", PARTITIONS)
-    create_topic(kafka_ports(cluster), "orders", 1)
-    with Client(cluster.leader().amqp_port) as client:
-        client.channel.queue_declare("jobs", durable=True)
-    amqp = Sender(cluster, lambda node: Client(node.amqp_port), publish)
-    rocketmq = Sender(
-        cluster, lambda node: Connection(node.rocketmq_port), lambda raw, body: raw.send("orders", body).code == SUCCESS
-    )
-    yield cluster, start_writer(cluster), amqp, rocketmq
-    amqp.finish()
-    rocketmq.finish()
+def cluster_of():
+    """Function that starts a cluster of the given program."""
+    started = []
+
+    def make(program, **options):
+        name = f"test-upgrade-{len(started)}"
+        started.append(ephemeral_cluster(name, next_offset(), program, tolerates_stalls=True, **options))
+        return started[-1]
+
+    yield make
+    delete_checked(*started)
+
+
+@pytest.fixture
+def under_load(cluster_of):
+    """Function that returns a cluster of the given program, its Kafka writer, and its AMQP and RocketMQ senders."""
+    senders = []
+
+    def make(program):
+        cluster = cluster_of(program, serve_options=OPTIONS)
+        create_topic(kafka_ports(cluster), "t", PARTITIONS)
+        create_topic(kafka_ports(cluster), "orders", 1)
+        with Client(cluster.leader().amqp_port) as client:
+            client.channel.queue_declare("jobs", durable=True)
+        senders.append(Sender(cluster, lambda node: Client(node.amqp_port), publish))
+        senders.append(Sender(cluster, lambda node: Connection(node.rocketmq_port), send))
+        return cluster, start_writer(cluster), *senders
+
+    yield make
+    for sender in senders:
+        sender.finish()
+
+
+def released_program(commit):
+    """Compiles a commit of this repository, once."""
+    folder = REPOSITORY / ".build" / "released" / commit
+    with lock(folder):
+        if not (folder / "holdfast").exists():
+            checkout = folder / "checkout"
+            checkout.mkdir(parents=True, exist_ok=True)
+            archive = subprocess.run(["git", "-C", REPOSITORY, "archive", commit], stdout=subprocess.PIPE, check=True)
+            subprocess.run(["tar", "-xC", checkout], input=archive.stdout, check=True)
+            build = DEVELOPMENT.of_copy(checkout)
+            build.run("holdfast", progress=Progress(f"building {commit}"))
+            (build.products / "holdfast").rename(folder / "holdfast")
+            shutil.rmtree(checkout)
+    return folder / "holdfast"
+
+
+@pytest.fixture(scope="module")
+def level_1_program():
+    return released_program("41322c458")
 
 
 @pytest.fixture(scope="module")
@@ -98,15 +150,14 @@ def later_program():
     return build.products / "holdfast"
 
 
-def restart(node, build):
-    node.stop()
-    node.cluster.binary, node.cluster.serve_options = build
+def restart(node, program, kills=False):
+    node.kill() if kills else node.stop()
+    node.cluster.binary = program
     node.start()
 
 
-def levels_and_marks(cluster):
-    """The test level stores a mark: the index of a command that each later build tries to write at any level."""
-    return {(status["level"], status.get("testMark")) for status in (node.status() for node in cluster.nodes)}
+def levels(cluster):
+    return {node.status()["level"] for node in cluster.nodes}
 
 
 def wait_for_snapshots(cluster):
@@ -123,19 +174,97 @@ def test_the_patch_of_the_later_program_fits_the_sources():
     assert patched_files([PATCH])
 
 
-@pytest.mark.slow(seconds=20)
-def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(loaded):
-    upgrade(loaded, (require_binary(), (*OPTIONS, "--unsafe-test-level", "true")))
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.xdist_group("released-programs")
+@pytest.mark.parametrize("kills", [False, True])
+def test_a_cluster_of_level_1_is_upgraded_under_load_and_can_go_back_before(level_1_program, under_load, kills):
+    upgrade(under_load(level_1_program), require_binary(), kills)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.xdist_group("released-programs")
+@pytest.mark.parametrize("commit", ["0e4bb64e", "41322c458"])
+def test_the_files_of_a_released_build_are_opened_in_place(cluster_of, scratch, commit):
+    """Unpacked files look like an old copy of a node, so test_formats.py takes another path through recovery."""
+    with closing(FolderBucket(scratch / "bucket")) as bucket:
+        options = {"format_options": SEGMENTS, "serve_options": stored_cluster.serve_options(bucket)}
+        cluster = cluster_of(released_program(commit), **options)
+        stored_cluster.fill(cluster, scratch)
+        cluster.binary = require_binary()
+        # Two nodes are enough, even if one of them was killed.
+        for node in cluster.nodes[:2]:
+            node.start()
+        cluster.wait_ready(60, cluster.nodes[:2])
+        cluster.nodes[2].start()
+        cluster.wait_ready(60)
+        stored_cluster.wait_for_equal_states(cluster)
+        stored_cluster.check(cluster, scratch)
+        stored_cluster.check_spool(cluster)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.xdist_group("released-programs")
+def test_the_spool_and_the_commands_of_level_1_work_with_a_new_cluster(level_1_program, cluster_of):
+    cluster = cluster_of(require_binary())
+    cluster.binary = level_1_program
+    stored_cluster.create(cluster, "spooled")
+    stored_cluster.add_spool(cluster)
+    stored_cluster.check_spool(cluster)
+    for words in ("status", "health", "doctor", "topic list", "queue list", "group list", "cluster upgrade"):
+        holdfast(
+            cluster,
+            *words.split(),
+            "--admin",
+            cluster.admin,
+            *("--bootstrap", cluster.bootstrap) * (words == "topic list"),
+        )
+    # A spool that the new build has opened can go back.
+    for program in (require_binary(), level_1_program):
+        cluster.binary = program
+        spool = stored_cluster.start_spool(cluster).start()
+        spooling.write(spool, "spooled", [b"more"])
+        spool.wait_empty()
+        spool.stop()
+    assert spooling.values(cluster, "spooled")[30:] == [b"more"] * 2
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.xdist_group("released-programs")
+def test_a_restore_reaches_each_second_around_a_change_of_level(level_1_program, cluster_of, new_cluster, scratch):
+    with closing(FolderBucket(scratch / "bucket")) as bucket:
+        cluster = cluster_of(level_1_program, nodes=1, serve_options=bucket.serve_options)
+        create_topic(kafka_ports(cluster), "t", 1)
+        await_upload(cluster)
+        times = []
+        for step in (
+            lambda: None,
+            lambda: restart(cluster.nodes[0], require_binary()),
+            lambda: cluster.change("upgrade"),
+        ):
+            step()
+            cluster.wait_ready(60)
+            write(cluster, 1)
+            times.append(int(time.time()) + 1)
+            wait_until(lambda: time.time() > times[-1] + 1, 5, "the next second")
+        await_upload(cluster)
+        for count, (second, level) in enumerate(zip(times, (1, 1, 2)), 1):
+            until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
+            copy = restored(new_cluster, bucket.url_of_bucket, 1, *bucket.flags, "--until", until)
+            assert (len(read(copy)), levels(copy)) == (count, {level})
 
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.xdist_group("later-program")
-def test_a_cluster_is_upgraded_to_another_program_and_can_go_back_before(later_program, loaded):
+def test_a_cluster_is_upgraded_to_a_later_program_and_can_go_back_before(later_program, under_load):
     def refuse_setting(cluster):
-        assert "level 2" in configure(cluster, code=1)
+        assert "level 3" in configure(cluster, code=1)
 
-    upgrade(loaded, (later_program, OPTIONS), at_level_1=refuse_setting, at_level_2=configure)
+    upgrade(under_load(require_binary()), later_program, before=refuse_setting, after=configure)
 
 
 @pytest.mark.long
@@ -146,7 +275,7 @@ def test_a_program_that_forgot_a_level_does_not_lead_once_it_has_diverged(later_
     create_topic(kafka_ports(cluster), "t", 1)
     old, odd, _ = leader_and_followers(cluster)
     monkeypatch.setenv("FORGET_LEVEL", "1")
-    restart(odd, (later_program, ()))
+    restart(odd, later_program)
     cluster.wait_ready(60)
     for leader, change in ((odd, ("configure", "t", LATER_SETTING)), (old, ("add-partitions", "t", "--total", 2))):
         cluster.change("transfer", "--to", leader.number)
@@ -156,45 +285,51 @@ def test_a_program_that_forgot_a_level_does_not_lead_once_it_has_diverged(later_
     assert wait_until(lambda: (leader := cluster.leader()) and leader.ready() and leader, 60, "a leader") is not odd
 
 
-def upgrade(loaded, new, at_level_1=lambda _: None, at_level_2=lambda _: None):
-    """A build is a program and its options. The two checks run while all nodes have the build `new`."""
-    cluster, writer, amqp, rocketmq = loaded
-    old = (cluster.binary, OPTIONS)
+def upgrade(loaded, new, kills=False, before=lambda _: None, after=lambda _: None):
+    """The checks run while all nodes have the program `new`, before and after the change of level.
 
-    def roll(nodes, build):
+    With `kills`, nodes are killed instead of stopped, and the leader is killed while it raises the level.
+    """
+    cluster, writer, amqp, rocketmq = loaded
+    old, [level] = cluster.binary, levels(cluster)
+
+    def roll(nodes, program):
         for node in nodes:
-            restart(node, build)
+            restart(node, program, kills)
             cluster.wait_ready(60)
             wait_more(writer, 500)
             amqp.wait_more()
             rocketmq.wait_more()
 
     roll(cluster.nodes, new)
-    at_level_1(cluster)
+    before(cluster)
+    assert "upgrade-unfinished" in holdfast(cluster, "status", "--json", "--admin", cluster.admin)
     # The old build must read snapshots that the new build has written.
     wait_for_snapshots(cluster)
-    assert levels_and_marks(cluster) == {(1, None)}
+    assert levels(cluster) == {level}
     roll(cluster.nodes, old)
 
     roll(cluster.nodes[:2], new)
-    assert "cluster level 1; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)
-    with pytest.raises(ClusterError, match="node 3 supports only level 1"):
+    assert f"level {level}; nodes with an older build: 3" in holdfast(cluster, "status", "--admin", cluster.admin)
+    with pytest.raises(ClusterError, match="node 3 supports only level"):
         cluster.change("upgrade")
     roll(cluster.nodes[2:], new)
-    assert levels_and_marks(cluster) == {(1, None)}
+    assert levels(cluster) == {level}
+    if kills:
+        leader, command = cluster.leader(), [new, "cluster", "upgrade", "--admin", cluster.admin]
+        with subprocess.Popen(command, env=keyed_environment(cluster)):
+            wait_until(lambda: "upgrade requested" in leader.log_tail(20), 60, "the request")
+            roll([leader], new)
     cluster.change("upgrade")
-    mark = wait_until(lambda: cluster.nodes[0].status().get("testMark"), 60, "the command of the test level")
-    at_level_2(cluster)
-    # After these snapshots, a restarted node does not apply the command again.
+    after(cluster)
     wait_for_snapshots(cluster)
 
     late = cluster.nodes[0]
     restart(late, old)
     late.wait_gone(30)
-    assert late.child.returncode == 1
-    assert "the cluster is at level 2, but this node supports only level 1" in late.log_tail(3)
+    assert late.child.returncode == 1 and "but this node supports only level" in late.log_tail(3)
     roll(cluster.nodes, new)
-    assert levels_and_marks(cluster) == {(2, mark)}
+    assert levels(cluster) == {level + 1}
 
     amqp.finish()
     rocketmq.finish()

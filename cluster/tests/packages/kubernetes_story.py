@@ -279,7 +279,7 @@ def web_ui_without_a_leader():
 def grow(cluster, load):
     """The old pods restart only when the new ones vote. Five nodes then go on without two of the old ones."""
     old = list(kubelet.pods.values())
-    follow("Upgrade or add nodes")
+    follow("Add nodes or disk space")
     assert settle(replaced=old, count=5)[0] == cluster
     assert "replicas cannot shrink" in shell(UPGRADE, code=1)
     for number in (0, 1):

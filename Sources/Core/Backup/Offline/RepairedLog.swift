@@ -88,7 +88,7 @@ struct RepairedLog {
         guard let last = spans.values.joined().map(\.entries.upperBound).max() else { return [] }
         try forEachEntry(from: first) { entry in
             guard entry.kind.isCommand, entry.index <= last else { return }
-            for row in try observing(entry, { try Command.decode(entry.payload[0]) }).storedRows {
+            for row in try observing(entry, { try Command.decode(stored: entry.payload[0]) }).storedRows {
                 for (number, span) in (spans[row.key] ?? []).enumerated()
                 where span.entries.contains(entry.index) && span.records.offsets.overlaps(row.offsets) {
                     let before = span.records.offsets.clamped(to: Int64.min..<row.offsets.lowerBound)
@@ -127,7 +127,7 @@ struct RepairedLog {
             } else if let command = skippedCommands[entry.index] {
                 broken.addSkipped(command, at: entry.index)
             } else if entry.kind.isCommand {
-                broken.add(try observing(entry) { try Command.decode(entry.payload[0]) }, at: entry.index)
+                broken.add(try observing(entry) { try Command.decode(stored: entry.payload[0]) }, at: entry.index)
             }
         }
         return broken
@@ -223,7 +223,7 @@ struct RepairedLog {
             guard entry.kind.isCommand else { return }
             if CRC32C.checksum(payload) == entry.payloadChecksum {
                 // Only the header is damaged. A payload that is not a command belongs to a no-op or a configuration.
-                if case .success = Result(catching: { try Command.decode(payload) }) {
+                if case .success = Result(catching: { try Command.decode(stored: payload) }) {
                     substitutes[entry.index] = payload
                 }
             } else if let repaired = DamagedCommand.repair(payload, checksum: entry.payloadChecksum) {
@@ -271,7 +271,7 @@ struct RepairedLog {
         var search = OffsetGapFinder(lost: lost, snapshot: state, at: snapshotIndex)
         try forEachEntry(from: first) { entry in
             guard entry.kind.isCommand else { return }
-            search.add(try observing(entry) { try Command.decode(entry.payload[0]) }, at: entry.index)
+            search.add(try observing(entry) { try Command.decode(stored: entry.payload[0]) }, at: entry.index)
         }
         let found = search.finish()
         unplaced = found.unplaced
@@ -357,7 +357,7 @@ struct RepairedLog {
             guard entry.kind.isCommand else { return }
             if loss != nil {
                 try replay.remoteSegments.prepare(
-                    &replay.state, for: observing(entry) { try Command.decode(entry.payload[0]) })
+                    &replay.state, for: observing(entry) { try Command.decode(stored: entry.payload[0]) })
             }
             let (rows, result) = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: loss != nil) }
             guard let lost = loss?.entry else { return }
@@ -396,8 +396,11 @@ struct RepairedLog {
     private func inferLostChanges(in state: inout Broker, for entry: LogEntry, isAfterLoss: Bool) throws
         -> [ProduceItem]
     {
-        let command = try Command.decode(entry.payload[0])
-        if case .levelTooLow(let needed, _) = command.refusal(at: state.level) { state.level = needed }
+        let command = try Command.decode(stored: entry.payload[0])
+        // A command of level 1 may be older than a migration, so it proves nothing.
+        if case let written = try Command.level(of: entry.payload[0]), written > max(state.level, .first) {
+            state.level = written
+        }
         for row in command.rows where isAfterLoss { addMissingPartition(row.key, to: &state) }
         return command.rows
     }

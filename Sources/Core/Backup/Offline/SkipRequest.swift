@@ -44,7 +44,7 @@ package struct SkipRequest {
         }
         guard decodes, found.isIntact else { return nil }
         // An entry that does not decode is one of the reasons to leave it out. The report calls its contents unknown.
-        guard case .success(let command) = Result(catching: { try Command.decode(entry.payload[0]) }) else {
+        guard case .success(let command) = Result(catching: { try Command.decode(stored: entry.payload[0]) }) else {
             return nil
         }
         return command

@@ -49,8 +49,8 @@ package struct BackupStore {
         if let oldManifest, objects.isEmpty {
             throw BackupError(
                 "'\(oldManifest)' belongs to a backup that this build cannot read. Another build of Holdfast wrote "
-                    + "it, and it is unchanged. Restore it with that build, and write new backups to an empty "
-                    + "directory")
+                    + "it, and it is unchanged. Restore it with that build, and copy the topics into a new "
+                    + "cluster with 'holdfast import kafka'. Write new backups to an empty directory")
         }
         let listings = objects.keys.sorted().map { BackupListing($0, objects[$0] ?? []) }
         timelines = listings.filter { !$0.hasOnlyClaims && !$0.hasOnlyRemoteSegments }

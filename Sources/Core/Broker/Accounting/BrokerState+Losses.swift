@@ -17,7 +17,9 @@ package struct ClusterLosses: Equatable, Sendable {
 
 extension ClusterLosses: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(queues, missed, skipped, recent, forgotTransactionalIDsAt, forgotRecentProducersAt)
+        writer.write(queues, missed, skipped, recent)
+        writer.write(forgotTransactionalIDsAt, since: .first)
+        writer.write(forgotRecentProducersAt, since: .first)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -25,8 +27,8 @@ extension ClusterLosses: BinaryCodable {
         missed = try reader.nonNegative()
         skipped = try reader.nonNegative()
         recent = try reader.read()
-        forgotTransactionalIDsAt = try reader.read()
-        forgotRecentProducersAt = try reader.read()
+        forgotTransactionalIDsAt = try reader.read(since: .first, else: nil)
+        forgotRecentProducersAt = try reader.read(since: .first, else: nil)
     }
 }
 

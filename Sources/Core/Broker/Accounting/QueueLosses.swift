@@ -50,7 +50,8 @@ extension QueueLosses: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(!isEmpty)
         if isEmpty { return }
-        writer.write(dead, refused, passedOn, autoAcked, intended)
+        writer.write(dead, refused, passedOn, autoAcked)
+        writer.write(intended, since: .first)
         for reason in DropReason.allCases { writer.int64(dropped[reason] ?? 0) }
     }
 
@@ -60,7 +61,7 @@ extension QueueLosses: BinaryCodable {
         refused = try reader.nonNegative()
         passedOn = try reader.nonNegative()
         autoAcked = try reader.nonNegative()
-        intended = try reader.nonNegative()
+        if reader.has(.first) { intended = try reader.nonNegative() }
         for reason in DropReason.allCases { drop(try reader.nonNegative(), reason) }
         if isEmpty { throw .badValue("losses of a queue", 0) }
     }

@@ -101,7 +101,7 @@ extension Admission {
 
     /// Closes the open entry, and gives it the log index `index`. Returns the entry's payload in pieces; nil if the
     /// entry has no batches. The first piece is the `ProduceTable`, which is all that `Broker.apply` needs.
-    package mutating func seal(index: UInt64) -> [ByteSlice]? {
+    package mutating func seal(index: UInt64, at level: ClusterLevel) -> [ByteSlice]? {
         if openPartitions.isEmpty { return nil }
         guard index > lastSealed else { fatalError("Admission: sealing entry \(index) after \(lastSealed)") }
         var rowCount = 0
@@ -115,7 +115,7 @@ extension Admission {
             pending[pendingIndex].open.drain(into: &rows, position: &position, &payload)
             pending[pendingIndex].onSealed(index)
         }
-        payload[0] = ProduceTable(items: rows, ids: logged).encode()
+        payload[0] = ProduceTable(items: rows, ids: logged, level: level).encode()
         sealed.append(Sealed(index: index, pendingIndexes: openPartitions))
         transactions.onSealed(index)
         lastSealed = index

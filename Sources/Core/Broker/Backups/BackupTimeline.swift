@@ -369,6 +369,7 @@ extension BrokerState {
         let limits: [ByteString] = ["message-ttl", "expires", "max-length", "max-length-bytes", "max-age"]
         let isLower = policy.definition.fields.contains { field in
             guard limits.contains(field.name), field.value != before?[field.name] else { return false }
+            if field.name == "max-age", !level.rules.comparesMaximumAges { return true }
             let previous = before?[field.name].flatMap { $0.integer ?? $0.interval } ?? .max
             return field.value.integer ?? field.value.interval ?? 0 < previous
         }

@@ -11,10 +11,22 @@ extension ByteWriter {
     package mutating func write<each Value: BinaryCodable>(_ value: repeat each Value) {
         repeat (each value).encode(into: &self)
     }
+
+    /// Writes a field that the level `since` has added. A lower level leaves it out.
+    package mutating func write(_ value: some BinaryCodable, since: ClusterLevel) {
+        if has(since) { value.encode(into: &self) }
+    }
 }
 
 extension ByteReader {
     package mutating func read<Value: BinaryCodable>() throws(DecodeError) -> Value { try Value(from: &self) }
+
+    /// Reads a field that the level `since` has added. For a lower level, returns `absent`.
+    package mutating func read<Value: BinaryCodable>(since: ClusterLevel, else absent: Value) throws(DecodeError)
+        -> Value
+    {
+        has(since) ? try Value(from: &self) : absent
+    }
 
     /// Reads a number (i64) that is not negative.
     mutating func nonNegative() throws(DecodeError) -> Int64 {
@@ -45,6 +57,11 @@ extension BinaryCodable where Self: RawRepresentable<UInt8> {
         guard let value = Self(rawValue: raw) else { throw .badValue("\(Self.self)", Int64(raw)) }
         self = value
     }
+}
+
+extension ClusterLevel: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.uint16(rawValue) }
+    package init(from reader: inout ByteReader) throws(DecodeError) { self = try reader.knownLevel() }
 }
 
 extension Bool: BinaryCodable {

@@ -9,9 +9,12 @@ struct SnapshotWriter {
     private(set) var pieces: [ByteSlice] = []
     /// Checksum of the finished chunks. Only a writer without indexes has one, and that writer keeps no chunks.
     private(set) var checksum = StateChecksum()
-    var writer = ByteWriter(capacity: 4096)
+    var writer: ByteWriter
 
-    init(hasIndex: Bool) { self.hasIndex = hasIndex }
+    init(hasIndex: Bool, level: ClusterLevel = .highest) {
+        self.hasIndex = hasIndex
+        writer = ByteWriter(capacity: 4096, level: level)
+    }
 
     mutating func endChunkIfFull() {
         if writer.count >= Self.chunkBytes { endChunk() }

@@ -163,7 +163,8 @@ package struct DedupWindow: Sendable {
         list.encode(into: &snapshot)
         snapshot.writer.write(duplicateCount, cancelled, evictedTime, UInt32(periods.count))
         for period in periods {
-            snapshot.writer.write(period.startTime, period.lastTime, period.end, period.duplicates)
+            snapshot.writer.write(period.startTime, period.lastTime, period.end)
+            snapshot.writer.write(period.duplicates, since: .first)
         }
         snapshot.writer.write(UInt32(openRanges.count))
         for range in openRanges {
@@ -182,7 +183,7 @@ package struct DedupWindow: Sendable {
             periods.append(
                 Period(
                     startTime: try reader.count(), lastTime: try reader.count(), end: try reader.count(),
-                    duplicates: try reader.count()))
+                    duplicates: reader.has(.first) ? try reader.count() : 0))
         }
         let ends = [list.serials.lowerBound] + periods.map(\.end)
         guard ends.isAscending(<), ends.last == list.serials.upperBound else { throw .badValue("periods of ids", 0) }

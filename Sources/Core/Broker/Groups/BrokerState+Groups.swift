@@ -27,7 +27,7 @@ extension BrokerState {
     mutating func deleteSubscription(_ id: UInt64) {
         guard let old = subscriptions[id] else { return }
         subscriptions.remove(id)
-        guard old.kind == .kafka, old.isActive, !subscriptions.has(group: old.group),
+        guard level.rules.keepsEmptyShareGroups, old.kind == .kafka, old.isActive, !subscriptions.has(group: old.group),
             groups[old.group]?.isShareGroup ?? !hasGroup(old.group)
         else { return }
         update(old.group, by: old.owner) { [clock] in $0.store(.ofShareGroup(old.group), now: clock) }

@@ -23,9 +23,11 @@ package enum DamagedCommand {
     package static func repair(
         _ payload: ByteSlice, checksum: UInt32
     ) -> (payload: ByteSlice, lost: [PartitionOffsets])? {
-        guard case .success(let command) = Result(catching: { try Command.decode(payload) }),
+        guard case .success(let command) = Result(catching: { try Command.decode(stored: payload) }),
             let kind = ProduceTable.Kind(rawValue: payload[0]),
-            case .success(let (stored, tail)) = Result(catching: { try ProduceTable.decode(payload) })
+            case .success(let (stored, tail)) = Result(catching: {
+                try ProduceTable.decode(payload, at: Command.level(of: payload))
+            })
         else { return nil }
         var table = stored
         var batches = ByteWriter(capacity: payload.count)

@@ -21,11 +21,14 @@ package struct ProduceTable: Equatable, Sendable {
     package var items: [ProduceItem]
     /// Message ids for the deduplication windows; nil if the entry has none.
     var ids: LoggedIDs?
+    /// Level of the command's layout. The positions of the batches depend on it.
+    package var level = ClusterLevel.first
 
     package init(items: [ProduceItem]) { self.items = items }
-    init(items: [ProduceItem], ids: LoggedIDs?) {
+    init(items: [ProduceItem], ids: LoggedIDs?, level: ClusterLevel) {
         self.items = items
         self.ids = ids
+        self.level = level
     }
 
     /// Size of the header, the rows and the ids, in bytes.
@@ -53,7 +56,7 @@ package struct ProduceTable: Equatable, Sendable {
 
     /// Encodes everything before the first batch. `tail` has the fields that follow the rows.
     func encode(_ kind: Kind, tail: ByteSlice) -> ByteSlice {
-        var writer = ByteWriter(capacity: prefixLength + tail.count)
+        var writer = ByteWriter(capacity: prefixLength + tail.count, level: level)
         writer.command(kind)
         writer.uint32(UInt32(prefixLength + tail.count))
         writer.uint32(UInt32(items.count))
@@ -65,8 +68,8 @@ package struct ProduceTable: Equatable, Sendable {
     }
 
     /// Decodes the table of a log entry with produced batches. `payload` need not contain the batches.
-    init(payload: ByteSlice) throws(DecodeError) {
-        let (table, tail) = try Self.decode(payload)
+    init(payload: ByteSlice, at level: ClusterLevel) throws(DecodeError) {
+        let (table, tail) = try Self.decode(payload, at: level)
         if !tail.isEmpty { throw .badLength(position: 2, length: Int64(table.prefixLength + tail.count)) }
         // Transaction markers are not allowed here: they have no sequence that `apply` could check.
         for item in table.items where item.flags & ProduceItem.markerFlag != 0 {
@@ -76,7 +79,9 @@ package struct ProduceTable: Equatable, Sendable {
     }
 
     /// Returns the table, and the fields between it and the first batch. `payload` need not contain the batches.
-    static func decode(_ payload: ByteSlice) throws(DecodeError) -> (table: ProduceTable, tail: ByteSlice) {
+    static func decode(_ payload: ByteSlice, at level: ClusterLevel) throws(DecodeError)
+        -> (table: ProduceTable, tail: ByteSlice)
+    {
         var reader = ByteReader(payload)
         try reader.skip(2)
         let prefixLength = Int(try reader.uint32())
@@ -86,7 +91,7 @@ package struct ProduceTable: Equatable, Sendable {
         let tailLength = prefixLength - headerSize - count * ProduceItem.encodedSize
         if tailLength < 0 { throw .badLength(position: 2, length: Int64(prefixLength)) }
         try reader.skip(count * ProduceItem.encodedSize)
-        var tail = ByteReader(try reader.bytes(tailLength))
+        var tail = ByteReader(try reader.bytes(tailLength), level: level)
         let ids = hasIDs ? try LoggedIDs(from: &tail) : nil
         var items: [ProduceItem] = []
         items.reserveCapacity(count)
@@ -101,7 +106,7 @@ package struct ProduceTable: Equatable, Sendable {
             position += Int(item.length)
             if item.length == 0 || position > Int(UInt32.max) { throw .badValue("length", Int64(item.length)) }
         }
-        var table = ProduceTable(items: items, ids: ids)
+        var table = ProduceTable(items: items, ids: ids, level: level)
         if allowsSharing { try table.countShares(from: position) }
         return (table, try tail.bytes(tail.remaining))
     }

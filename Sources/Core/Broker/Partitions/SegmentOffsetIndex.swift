@@ -21,7 +21,7 @@ package struct SegmentOffsetIndex: Sendable {
 
     /// Indexes the batches of the segment's next log entry. `payload` need not contain the batches.
     package mutating func add(index: UInt64, payload: ByteSlice) throws(DecodeError) {
-        let command = try Command.decode(payload)
+        let command = try Command.decode(stored: payload)
         if case .records(.replace(let replacement)) = command {
             for (part, rows) in replacement.replaced {
                 add(part, rows, index: index)

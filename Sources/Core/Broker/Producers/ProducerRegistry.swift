@@ -108,11 +108,15 @@ struct ProducerRegistry: Sendable {
 }
 
 extension ProducerRegistry.Entry: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(epoch, wasEvicted, allocatedAt, owner) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(epoch)
+        writer.write(wasEvicted, since: .first)
+        writer.write(allocatedAt, owner)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         epoch = try reader.read()
-        wasEvicted = try reader.read()
+        wasEvicted = try reader.read(since: .first, else: false)
         allocatedAt = try reader.read()
         owner = try reader.read()
     }

@@ -120,11 +120,16 @@ extension Array where Element: StoredProducer {
 
 extension ProducerTable {
     func encode(into snapshot: inout SnapshotWriter) {
+        guard snapshot.writer.has(.first) else { return snapshot.list(states()) }
         snapshot.list(singles)
         snapshot.list(full)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
+        guard reader.has(.first) else {
+            for state in try reader.read() as [ProducerState] { put(state) }
+            return
+        }
         singles = try reader.read()
         full = try reader.read()
         guard singles.isAscending({ $0.id < $1.id }), full.isAscending({ $0.id < $1.id }) else {

@@ -63,6 +63,7 @@ extension Admission {
             if touched.last != pendingIndex { touched.append(pendingIndex) }
         }
         update.table.ids = ids.seal(index: index)
+        update.table.level = broker.level
         let fields = update.tail
         update.table.assignPositions(after: fields.count)
         payload += update.table.stampPositions(in: shared)

@@ -200,7 +200,7 @@ extension QueueState: BinaryCodable {
         writer.write(restored == RestoredMessages() ? nil : restored)
         settled.encodeSpans(into: &writer)
         writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, transactionPartsEnd)
-        writer.write(droppedAt)
+        writer.write(droppedAt, since: .first)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -217,6 +217,6 @@ extension QueueState: BinaryCodable {
         policyStart = PolicyStart(version: try reader.read(), offset: try reader.nonNegative())
         losses = try reader.read()
         transactionPartsEnd = try reader.nonNegative()
-        droppedAt = try reader.read()
+        droppedAt = try reader.read(since: .first, else: nil)
     }
 }

@@ -73,19 +73,19 @@ package struct QueueUpdate: Equatable, Sendable {
     func encode() -> ByteSlice { table.encode(.queueUpdate, tail: tail) }
 
     var tail: ByteSlice {
-        var writer = ByteWriter(capacity: 12 + 48 * (steps.count + sessions.count))
+        var writer = ByteWriter(capacity: 12 + 48 * (steps.count + sessions.count), level: table.level)
         writer.write(steps, sessions, subscriptions)
         return writer.finish()
     }
 
     /// Decodes the command. Reads only the part of `payload` before the first batch.
-    init(payload: ByteSlice) throws(DecodeError) {
-        let (table, tail) = try ProduceTable.decode(payload)
+    init(payload: ByteSlice, at level: ClusterLevel) throws(DecodeError) {
+        let (table, tail) = try ProduceTable.decode(payload, at: level)
         for item in table.items
         where item.isIdempotent || item.flags & ~ProduceItem.sharedFlag != ProduceItem.logAppendTimeFlag {
             throw .badValue("flags", Int64(item.flags))
         }
-        var reader = ByteReader(tail)
+        var reader = ByteReader(tail, level: level)
         steps = try reader.read()
         sessions = try reader.read()
         subscriptions = try reader.read()

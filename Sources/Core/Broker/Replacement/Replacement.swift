@@ -71,27 +71,27 @@ package struct Replacement: Equatable, Sendable {
 
     /// Creates the command. `rows` has the table rows of all parts, in order. The position in the row of a shared
     /// batch is a number that orders the shared batches. Other positions are ignored.
-    package init(parts: [Part], rows: [ProduceItem]) {
+    package init(parts: [Part], rows: [ProduceItem], at level: ClusterLevel) {
         self.parts = parts
-        let tail = Self.encode(parts).count
-        var table = ProduceTable(items: rows)
+        let tail = Self.encode(parts, at: level).count
+        var table = ProduceTable(items: rows, ids: nil, level: level)
         table.assignPositions(after: tail)
         self.table = table
     }
 
     /// Encodes everything before the first batch.
-    func encode() -> ByteSlice { table.encode(.replacement, tail: Self.encode(parts)) }
+    func encode() -> ByteSlice { table.encode(.replacement, tail: Self.encode(parts, at: table.level)) }
 
-    private static func encode(_ parts: [Part]) -> ByteSlice {
-        var tail = ByteWriter(capacity: 64 * parts.count + 8)
+    private static func encode(_ parts: [Part], at level: ClusterLevel) -> ByteSlice {
+        var tail = ByteWriter(capacity: 64 * parts.count + 8, level: level)
         tail.write(parts)
         return tail.finish()
     }
 
     /// Decodes the command. Reads only the part of `payload` before the first batch.
-    init(payload: ByteSlice) throws(DecodeError) {
-        let (table, tail) = try ProduceTable.decode(payload)
-        var reader = ByteReader(tail)
+    init(payload: ByteSlice, at level: ClusterLevel) throws(DecodeError) {
+        let (table, tail) = try ProduceTable.decode(payload, at: level)
+        var reader = ByteReader(tail, level: level)
         parts = try reader.read()
         try reader.requireEnd()
         var row = 0
@@ -117,7 +117,8 @@ package struct Replacement: Equatable, Sendable {
 
 extension Replacement.Part: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose, lastRemovedEarly)
+        writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose)
+        writer.write(lastRemovedEarly, since: .first)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -128,7 +129,7 @@ extension Replacement.Part: BinaryCodable {
         rowCount = try reader.read()
         storedIndex = try reader.read()
         purpose = try reader.read()
-        lastRemovedEarly = try reader.read()
+        lastRemovedEarly = try reader.read(since: .first, else: -1)
     }
 
     /// Throws unless all table rows name the part's partition, and cover the part's offsets without a gap.

@@ -90,6 +90,7 @@ extension Admission {
             pending[pendingIndex].onSealed(index)
             marked.append(pendingIndex)
         }
+        end.table.level = broker.level
         end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, pendingIndexes: marked))

@@ -3,7 +3,7 @@ import HoldfastBytes
 extension TransactionDirectory {
     func encode(into snapshot: inout SnapshotWriter) {
         snapshot.list(transactions)
-        evicted.encode(into: &snapshot)
+        if snapshot.writer.has(.first) { evicted.encode(into: &snapshot) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -14,7 +14,7 @@ extension TransactionDirectory {
             }
             insert(transaction)
         }
-        evicted = try EvictedTransactions(from: &reader)
+        if reader.has(.first) { evicted = try EvictedTransactions(from: &reader) }
     }
 }
 
@@ -25,7 +25,9 @@ extension Transaction: BinaryCodable {
         writer.write(
             name, owner, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
-        writer.write(committedTopics, commitIndex, hasUsedOffsets)
+        writer.write(committedTopics)
+        writer.write(commitIndex, since: .first)
+        writer.write(hasUsedOffsets, since: .first)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -41,8 +43,8 @@ extension Transaction: BinaryCodable {
         startedAt = try reader.read()
         updatedAt = try reader.read()
         committedTopics = try reader.read()
-        commitIndex = try reader.read()
-        hasUsedOffsets = try reader.read()
+        commitIndex = try reader.read(since: .first, else: 0)
+        hasUsedOffsets = try reader.read(since: .first, else: !groups.isEmpty)
         if !partitions.isAscending(<) || !groups.isAscending({ $0.group < $1.group }) {
             throw .badValue("order in a transaction", 0)
         }

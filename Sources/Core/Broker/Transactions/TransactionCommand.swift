@@ -40,7 +40,9 @@ extension TransactionCommand {
             writer.command(Kind.addOffsets, name, producer, group, offsets)
         case .end(let end): writer.bytes(end.encode())
         case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
-        case .evict(let names, let keeping): writer.command(Kind.evict, names, keeping)
+        case .evict(let names, let keeping):
+            writer.command(Kind.evict, names)
+            writer.write(keeping, since: .first)
         case .restore(let name): writer.command(Kind.restore, name)
         }
     }
@@ -59,7 +61,7 @@ extension TransactionCommand {
                 name: try reader.read(), producer: try reader.read(), group: try reader.read(),
                 offsets: try reader.read())
         case .expire: self = .expire(before: try reader.read(), in: try reader.read())
-        case .evict: self = .evict(names: try reader.read(), keeping: try reader.read())
+        case .evict: self = .evict(names: try reader.read(), keeping: try reader.read(since: .first, else: 0))
         case .restore: self = .restore(name: try reader.read())
         }
     }

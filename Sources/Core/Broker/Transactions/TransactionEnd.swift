@@ -46,20 +46,21 @@ package struct TransactionEnd: Equatable, Sendable {
 
     /// Encodes everything before the first marker.
     func encode() -> ByteSlice {
-        var tail = ByteWriter(capacity: 64)
-        tail.write(name, producer, commits, next, initiator)
+        var tail = ByteWriter(capacity: 64, level: table.level)
+        tail.write(name, producer, commits, next)
+        tail.write(initiator, since: .first)
         return table.encode(.transactionEnd, tail: tail.finish())
     }
 
     /// Decodes the command. Reads only the part of `payload` before the first marker.
-    init(payload: ByteSlice) throws(DecodeError) {
-        let (table, tail) = try ProduceTable.decode(payload)
-        var reader = ByteReader(tail)
+    init(payload: ByteSlice, at level: ClusterLevel) throws(DecodeError) {
+        let (table, tail) = try ProduceTable.decode(payload, at: level)
+        var reader = ByteReader(tail, level: level)
         name = try reader.read()
         producer = try reader.read()
         commits = try reader.read()
         next = try reader.read()
-        initiator = try reader.read()
+        initiator = try reader.read(since: .first, else: .producer)
         try reader.requireEnd()
         self.table = table
     }

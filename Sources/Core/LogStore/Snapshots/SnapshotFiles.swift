@@ -154,7 +154,7 @@ extension Disk {
     }
 
     /// Creates an empty file, and replaces one left over from an earlier attempt.
-    func createOrReplace(_ path: String) throws(DiskError) -> DiskFile {
+    package func createOrReplace(_ path: String) throws(DiskError) -> DiskFile {
         do {
             return try open(path, .createNew)
         } catch {

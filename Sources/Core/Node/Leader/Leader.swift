@@ -136,10 +136,13 @@ package final class Leader {
         let isRelaxed = admission.isOpenRelaxed && context.settings.allowsAsyncFlush
         let expected = openEntryIndex
         stampIDs()
-        guard let payload = admission.seal(index: expected) else { return }
+        guard let payload = admission.seal(index: expected, at: level) else { return }
         let index = append(isRelaxed ? .relaxedCommand : .command, waiter: nil) { _ in payload }
         guard index == expected else { fatalError("records of term \(term) sealed for \(expected), not appended") }
     }
+
+    /// Level at which commands are written. It rises when the entry that raises it is applied.
+    private var level: ClusterLevel { machine.broker.level }
 
     /// Proposes one command as an entry of its own. `author` owns what the command creates. Pass `isReserved` if the
     /// caller has already reserved the command's quota in the `QuotaTable`.
@@ -148,12 +151,12 @@ package final class Leader {
         ticket: UInt64
     ) -> AppendResult {
         guard isActive else { return .notLeading }
-        let payload = command.encode(by: author)
+        let payload = command.encode(by: author, at: level)
         let settings = context.settings
         if payload.count > settings.maximumProposalBytes {
             return .refused(.messageTooLarge(size: payload.count, limit: settings.maximumProposalBytes))
         }
-        if let refusal = command.refusal(at: machine.broker.level) { return .refused(refusal) }
+        if let refusal = command.refusal(at: level) { return .refused(refusal) }
         let claims: [Reservation]
         do { claims = isReserved ? [] : try reserve(for: command, by: author) } catch { return .refused(error) }
         startProducerSeries(before: command)
@@ -202,7 +205,7 @@ package final class Leader {
         guard !hasProducerSeries, command.mayAssignProducerID else { return }
         _ = appendInOrder(nil, 0) { _ in
             hasProducerSeries = true
-            return [Command.producers(.startSeries(random: context.entropy.next())).encode()]
+            return [Command.producers(.startSeries(random: context.entropy.next())).encode(at: level)]
         }
     }
 
@@ -229,7 +232,7 @@ package final class Leader {
     ) -> AppendResult {
         appendInOrder(waiter, ticket) { _ in
             context.metrics.rewrittenBytes += UInt64(batches.reduce(0) { $0 + $1.count })
-            return [Command.records(.replace(replacement)).encode()] + batches
+            return [Command.records(.replace(replacement)).encode(at: level)] + batches
         }
     }
 

@@ -128,5 +128,5 @@ extension Replica: ReplicaOwner {
     package var reclaimableBytes: Int { diskQuotas.deadBytes }
 
     /// Fences all producers, because their transactions may lack records.
-    package var commandAfterLoss: ByteSlice? { Command.producers(.retire).encode() }
+    package var commandAfterLoss: ByteSlice? { Command.producers(.retire).encode(at: .first) }
 }

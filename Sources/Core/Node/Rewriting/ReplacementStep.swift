@@ -90,9 +90,9 @@ struct ReplacementStep {
     }
 
     /// Returns the contents of the log entry, and begins a new step.
-    mutating func take() -> (replacement: Replacement, batches: [ByteSlice]) {
+    mutating func take(at level: ClusterLevel) -> (replacement: Replacement, batches: [ByteSlice]) {
         defer { self = ReplacementStep() }
-        let replacement = Replacement(parts: parts, rows: rows)
+        let replacement = Replacement(parts: parts, rows: rows, at: level)
         return (replacement, batches + replacement.table.stampPositions(in: sharedBatches))
     }
 }

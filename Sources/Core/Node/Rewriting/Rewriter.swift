@@ -256,12 +256,13 @@ final class Rewriter: CommitWaiter {
         let bytes = step.byteCount
         if isEmptying || isDiskLow { room -= Int64(bytes) }
         if isEmptying, room < 0 { return abandonPlans() }
-        let (replacement, batches) = step.take()
+        let (replacement, batches) = step.take(at: replica.broker.level)
         guard case .appended(let index) = leader.replace(replacement, batches, waiter: self, ticket: epoch) else {
             return finish()
         }
         guard replacement.parts.allSatisfy({ $0.purpose == .move }) else { return }
-        let overhead = LogStore.entryHeaderBytes + Command.records(.replace(replacement)).encode().count
+        let overhead =
+            LogStore.entryHeaderBytes + Command.records(.replace(replacement)).encode(at: replacement.table.level).count
         planner.onMoved(by: index, batchBytes: bytes, overheadBytes: overhead, emptyingBytes: isEmptying ? bytes : nil)
     }
 

@@ -29,7 +29,7 @@ package enum ImportStep: Equatable, Sendable {
 extension ImportStep: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .command(let command): writer.write(kind, command.encode())
+        case .command(let command): writer.write(kind, command.encode(at: .first))
         case .exchange(let exchange): writer.write(kind, exchange)
         case .queue(let queue): writer.write(kind, queue)
         case .binding(let binding): writer.write(kind, binding)

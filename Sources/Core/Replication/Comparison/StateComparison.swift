@@ -87,7 +87,9 @@ package final class StateComparison {
     }
 
     private func takeSample() {
+        // The states of a migrated cluster become equal only with the entry that raises its level.
         guard !isHashing, context.ticks >= nextSampleTick, machine.appliedIndex > 0, !consensus.raft.lacksState,
+            machine.level.rules.servesClients,
             !storage.processRestart.isInProgress, !consensus.otherMembers.isEmpty
         else { return }
         let state = machine.state

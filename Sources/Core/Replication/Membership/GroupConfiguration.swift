@@ -59,8 +59,10 @@ package struct GroupConfiguration: Hashable, Sendable {
 }
 
 extension GroupConfiguration {
-    package init(reading reader: inout ByteReader) throws(DecodeError) {
-        let membership = try Membership(reading: &reader)
+    /// Reads a configuration. Its layout is the same at all levels, so that any build can learn the level from it.
+    /// Only commit 0e4bb64e wrote another one, which `isMigrated` selects.
+    package init(reading reader: inout ByteReader, isMigrated: Bool = false) throws(DecodeError) {
+        let membership = try Membership(reading: &reader, isMigrated: isMigrated)
         let count = Int(try reader.uint16())
         try reader.requireElements(count, minimumSize: 15)
         var records: [MemberRecord] = []
@@ -72,6 +74,11 @@ extension GroupConfiguration {
             records.append(record)
         }
         let level = try reader.uint16()
+        if isMigrated {
+            guard level <= 1 else { throw .badValue("cluster level, for this program,", Int64(level)) }
+            self.init(membership: membership, records: records, level: level == 0 ? nil : .migrated)
+            return
+        }
         let vacancies = try reader.uint8()
         var standbys: [MemberID] = []
         for _ in 0..<(try reader.uint16()) { standbys.append(try reader.uint32()) }
@@ -80,11 +87,21 @@ extension GroupConfiguration {
             vacancies: vacancies, standbys: standbys)
     }
 
+    /// Decodes the payload of an entry, which may be older than a migration. Such a payload is never valid in today's
+    /// layout: it is too short, or claims at least 256 records for each one that it has.
     package init(decoding payload: [ByteSlice]) throws(DecodeError) {
         guard payload.count == 1 else { throw .badValue("configuration pieces", Int64(payload.count)) }
-        var reader = ByteReader(payload[0])
-        try self.init(reading: &reader)
-        try reader.requireEnd()
+        func decode(isMigrated: Bool) throws(DecodeError) -> GroupConfiguration {
+            var reader = ByteReader(payload[0])
+            let configuration = try GroupConfiguration(reading: &reader, isMigrated: isMigrated)
+            try reader.requireEnd()
+            return configuration
+        }
+        do {
+            self = try decode(isMigrated: false)
+        } catch let refusal {
+            do { self = try decode(isMigrated: true) } catch { throw refusal }
+        }
     }
 
     private static func record(_ reader: inout ByteReader) throws(DecodeError) -> MemberRecord {

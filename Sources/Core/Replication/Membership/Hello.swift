@@ -44,10 +44,10 @@ extension Hello {
         self.init(
             incarnation: try reader.uint64(), isInitialVoter: try reader.flag(),
             advertisement: try Advertisement(reading: &reader))
-        let lowest = try reader.uint16()
-        let highest = try reader.uint16()
-        guard lowest <= highest else { throw .badValue("highest cluster level", Int64(highest)) }
-        levels = ClusterLevel(rawValue: lowest)...ClusterLevel(rawValue: highest)
+        let lowest = ClusterLevel(rawValue: try reader.uint16())
+        let highest = ClusterLevel(rawValue: try reader.uint16())
+        guard lowest <= highest else { throw .badValue("highest cluster level", Int64(highest.rawValue)) }
+        levels = lowest...highest
         for _ in 0..<(try reader.uint16()) {
             directories.append(Directory(member: try reader.uint32(), incarnation: try reader.uint64()))
         }

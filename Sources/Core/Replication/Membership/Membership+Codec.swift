@@ -3,9 +3,11 @@ import HoldfastRaft
 
 /// Byte layout: voter count u16, voters u32 each, learner count u16, learners u32 each, `isShrinking` u8.
 extension Membership {
-    init(reading reader: inout ByteReader) throws(DecodeError) {
+    /// `isMigrated` selects the layout of commit 0e4bb64e, which lacks `isShrinking`.
+    init(reading reader: inout ByteReader, isMigrated: Bool = false) throws(DecodeError) {
         let voters = try Self.members(&reader)
-        self.init(voters: voters, learners: try Self.members(&reader), isShrinking: try reader.flag())
+        self.init(
+            voters: voters, learners: try Self.members(&reader), isShrinking: isMigrated ? false : try reader.flag())
     }
 
     static func members(_ reader: inout ByteReader) throws(DecodeError) -> [MemberID] {

@@ -194,10 +194,15 @@ package final class MembershipManager {
     }
 
     /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
-    func recordPeerIdentities(_ leader: RaftLeader) {
-        guard consensus.raft.isReady, !isProbing, let records = consensus.members.takeRecordUpdate() else { return }
+    /// With a `level`, the entry is written even if the log has all of that.
+    func recordPeerIdentities(_ leader: RaftLeader, level: ClusterLevel? = nil) {
+        guard consensus.raft.isReady, !isProbing,
+            let records = consensus.members.takeRecordUpdate() ?? level.map({ _ in configuration.records })
+        else { return }
         leader.flushOpenEntry()
-        if case .refused = propose(.restate, records: records, by: leader) { consensus.members.retryRecordUpdate() }
+        if case .refused = propose(.restate, records: records, level: level, by: leader) {
+            consensus.members.retryRecordUpdate()
+        }
         consensus.drain()
     }
 

@@ -6,7 +6,7 @@ import HoldfastRaft
 extension PeerFrame {
     /// Decodes a frame, and verifies the checksums of its log entries. Payloads are not copied.
     static func decode(_ frame: ByteSlice) throws(DecodeError) -> (group: GroupID, frame: PeerFrame) {
-        var reader = ByteReader(frame)
+        var reader = try ByteReader(message: frame)
         let rawKind = try reader.uint8()
         guard let kind = PeerFrameKind(rawValue: rawKind) else {
             throw .badValue("peer frame kind", Int64(rawKind))

@@ -5,8 +5,10 @@ import HoldfastRaft
 
 extension PeerFrame {
     /// Encodes the frame as pieces, to be sent one after the other. Large payloads are not copied.
-    func encode(group: GroupID) -> [ByteSlice] {
+    func encode(group: GroupID, at level: ClusterLevel) -> [ByteSlice] {
         var writer = FrameWriter(expecting: expectedPayloadBytes)
+        // Every build must understand these two, or it could not learn that it is too old.
+        writer.bytes.beginMessage(at: kind == .hello || kind == .level ? .first : level)
         writer.bytes.uint8(kind.rawValue)
         writer.bytes.uint32(group.rawValue)
         switch self {

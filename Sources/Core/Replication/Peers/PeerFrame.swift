@@ -4,7 +4,8 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Message on a link between two nodes, after the transport's handshake.
-/// Byte layout: kind u8, group u32, then the fields of the kind in declaration order, big-endian.
+/// Byte layout: the level (`ByteWriter.beginMessage`), kind u8, group u32, then the fields of the kind in
+/// declaration order, big-endian.
 enum PeerFrame {
     /// A Raft message, except for a snapshot offer. An `AppendRequest` comes with its entries.
     case raft(RaftMessage, entries: [LogEntry])

@@ -11,6 +11,8 @@ package final class Consensus {
     var onOutput: (RaftOutput) -> Void = { _ in }
     /// Called when Raft has no more outputs.
     var onDrained: () -> Void = {}
+    /// Returns the applied cluster level, at which frames are written.
+    var level: () -> ClusterLevel = { .first }
 
     private let context: ReplicaContext
     private let transport: any Transport
@@ -57,7 +59,7 @@ package final class Consensus {
     /// Sends a frame, or drops it if the link is down. Raft retries lost messages itself.
     func send(_ frame: PeerFrame, to peer: NodeID) {
         if isForeign(peer) || isExcluded(peer) && !frame.crossesGenerations { return }
-        transport.send(frame.encode(group: context.group), to: peer, in: frame.lane)
+        transport.send(frame.encode(group: context.group, at: level()), to: peer, in: frame.lane)
     }
 
     /// Whether frames of a lane wait for the link to `peer`.

@@ -106,6 +106,7 @@ package final class RaftReplica {
     private func connect() {
         context.onStop = { [unowned self] in endLeadership(notifiesWaiters: true) }
         consensus.onOutput = { [unowned self] in perform($0) }
+        consensus.level = { [unowned self] in self.machine.level }
         consensus.onDrained = { [unowned self] in refreshLeadership() }
         applier.onEntry = { [unowned self] in onApplied($0) }
         applier.onProgress = { [unowned self] in onApplyProgress() }
@@ -392,6 +393,7 @@ package final class RaftReplica {
         clusterClock.update()
         guard clusterClock.isKnown else { return }
         let new = RaftLeader(context: context, consensus: consensus, appender: appender, diskSpace: diskSpace)
+        guard membership.hasLevel else { return membership.logFirstLevel(new) }
         new.flushOpenEntry = { [unowned self] in owner?.flushOpenEntry() }
         leader = new
         applier.isLeading = true

@@ -82,7 +82,7 @@ package final class ClusterResource: AdminHandler {
         { [self, memberList] outcome in
             switch outcome {
             case .committed(let index):
-                respond((["index": index, "leader": localID, "level": replica.level.rawValue] as Document).response)
+                respond((["index": index, "leader": localID, "level": replica.level.number] as Document).response)
             case .refused(let refusal):
                 respond(AdminError(refusal, node: "\(member)", members: memberList).response)
             case .unknown: respond(AdminError.outcomeUnknown.response)

@@ -158,7 +158,7 @@ struct BackupTopic {
 
     private func hasRecords(_ entry: LogEntry) throws -> Bool {
         guard entry.kind.isCommand else { return false }
-        let command = try HoldfastBroker.Command.decode(entry.payload[0])
+        let command = try HoldfastBroker.Command.decode(stored: entry.payload[0])
         if case .records(.replace(let new)) = command { return new.parts.contains { $0.key.topic == topic.number } }
         return command.rows.contains { $0.key.topic == topic.number }
     }

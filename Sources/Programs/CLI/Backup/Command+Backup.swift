@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastPorts
 import HoldfastSystemIO
@@ -41,7 +42,7 @@ extension Command {
             Progress.show("checking \(path)")
             let lock = try SystemDisk(root: path)
             defer { withExtendedLifetime(lock) {} }
-            try Node.requireKnownVersion(on: lock)
+            try Migration.requireKnownVersion(on: lock)
             let writer = try BackupWriter(try arguments.objectStore(at: path), token: SystemEntropy().next())
             var run = BackupRun(nodes, writer, bytesPerSecond: rate)
             try report(verified: try run.run(keeping: keep), in: path)

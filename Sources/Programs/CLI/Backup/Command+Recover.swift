@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastObjectStorage
 import HoldfastPorts
@@ -68,6 +69,9 @@ extension Command {
         let directory = try NewDirectory(arguments)
         let identity = try namingErrors(with: path) {
             let disk = try openStopped(path)
+            // A report, or a copy to another directory, must leave this one usable for its old build.
+            if arguments.has("accept-loss"), !arguments.has("to") { try Migration.prepare(disk) }
+            try requireMigrated(disk)
             try Node.requireKnownVersion(on: disk)
             guard let pending = try ClusterImage.pendingIdentity(on: disk) else {
                 Progress.show("reading \(disk.root)")

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastCLICore
 import HoldfastConfiguration
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastObjectStorage
 import HoldfastPorts
@@ -50,7 +51,7 @@ struct NewDirectory {
     }
 
     static func requireUnused(_ disk: SystemDisk) throws {
-        try Node.requireKnownVersion(on: disk)
+        try Migration.requireKnownVersion(on: disk)
         let names = NodeIdentity.fileNames + [Node.groupDirectory]
         if try disk.list("").contains(where: { names.contains($0.name) }) || BackupStore.exists(on: disk)
             || ClusterImage.pendingIdentity(on: disk) != nil

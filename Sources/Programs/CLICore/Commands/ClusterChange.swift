@@ -24,11 +24,12 @@ package struct ClusterChange {
         try post(action, fields, doneCode: doneCode)
     }
 
-    /// Raises the cluster level (format version). Returns the level that the nodes then report; nil if no node
-    /// responds.
-    mutating func upgrade() throws(CommandError) -> Int64? {
+    /// Raises the cluster level (format version). Returns the levels that the nodes report before and after; nil if no
+    /// node responds.
+    mutating func upgrade() throws(CommandError) -> (before: Int64?, after: Int64?) {
+        let before = statuses().compactMap { $0.level }.max()
         try post("upgrade", [], doneCode: nil)
-        return statuses().compactMap { $0.level }.max()
+        return (before, statuses().compactMap { $0.level }.max())
     }
 
     private mutating func post(

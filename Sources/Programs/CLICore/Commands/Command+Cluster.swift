@@ -91,12 +91,14 @@ extension Command {
             highest level that all nodes support. All nodes must be running.
 
             Until you run it, any node can be rolled back to its old build. Afterwards, an old build refuses to start.
+            Level 2 is not released yet, so a later build may refuse its data.
             """,
         examples: ["holdfast cluster upgrade --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
-        let level = try run.upgrade().map { "level \($0), the highest" } ?? "the highest level"
-        Console.error("the cluster is at \(level) that all nodes support")
+        let (before, after) = try run.upgrade()
+        let level = after.map { "level \($0), the highest" } ?? "the highest level"
+        Console.error("the cluster is \(before == after ? "already" : "now") at \(level) that all nodes support")
         return 0
     }
 

@@ -50,6 +50,7 @@ extension AdminHandler {
             spreadTopicAlarms,
             restoreAlarms,
             importNotices,
+            upgradeNotices,
             queueNotices,
             context.alarms.groupNotices,
             context.alarms.retryWatch?.notices ?? [],

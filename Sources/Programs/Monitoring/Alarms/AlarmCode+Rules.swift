@@ -11,6 +11,7 @@ extension AlarmCode {
         .producersForgotten,
         .bucketKeepsVersions,
         .importUnfinished,
+        .upgradeUnfinished,
     ]
 
     /// Whether the alarm is a notice: a condition that may be harmless, depending on the application. A notice does
@@ -47,7 +48,7 @@ extension AlarmCode {
             .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
             .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
             .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
-            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished, .oauthKeysStale:
+            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished, .oauthKeysStale, .upgradeUnfinished:
             .none
         }
     }

@@ -17,6 +17,7 @@ package enum AlarmCode: String, CaseIterable {
     case clock
     case clocksDisagree = "clocks-disagree"
     case eventLoopBusy = "event-loop-busy"
+    case upgradeUnfinished = "upgrade-unfinished"
 
     // Disks and limits
     case diskLow = "disk-low"

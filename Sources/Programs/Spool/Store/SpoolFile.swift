@@ -2,6 +2,7 @@ import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
+import HoldfastMigration
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -22,11 +23,16 @@ package final class SpoolFile: Sendable {
     /// deletes every record that it has delivered.
     static func prepare(_ path: String, segmentBytes: Int) throws {
         let disk = try SystemDisk(root: path)
-        do { try Node.requireKnownVersion(on: disk) } catch { throw SpoolError("\(path): \(error)") }
+        let isSpool = try disk.has(fileName)
+        do {
+            if isSpool { try Migration.prepare(disk) } else { try Migration.requireKnownVersion(on: disk) }
+        } catch {
+            throw SpoolError("\(path): \(error)")
+        }
         try ClusterImage.finishInterrupted(on: disk)
         let names = try disk.list("").map(\.name)
         let isFormatted = names.contains { NodeIdentity.fileNames.contains($0) || $0 == Node.groupDirectory }
-        if !names.contains(fileName) {
+        if !isSpool {
             if isFormatted { throw SpoolError("\(path) belongs to a node of a cluster; choose another directory") }
             try create(on: disk)
         }

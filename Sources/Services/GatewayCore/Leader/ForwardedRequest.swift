@@ -4,7 +4,8 @@ import HoldfastBytes
 import HoldfastNode
 
 /// A client's request on its way to the leader, with the client's identity: the leader checks the permissions.
-/// Format: principal, host and listener name, each with its length (u32); the credential; then the frame.
+/// Format: the level (`ByteWriter.beginMessage`); principal, host and listener name, each with its length (u32); the
+/// credential; then the frame.
 struct ForwardedRequest {
     let client: ClientIdentity
     let frame: ByteSlice
@@ -16,7 +17,7 @@ struct ForwardedRequest {
 
     /// Decodes a forwarded request. Throws if its listener is not among `listeners`, those of the client's protocol.
     init(_ bytes: ByteSlice, listeners: [ClientListener]) throws(DecodeError) {
-        var reader = ByteReader(bytes)
+        var reader = try ByteReader(message: bytes)
         let principal: Principal = try reader.read()
         let host: ByteString = try reader.read()
         let name: String = try ClientListener.name(from: &reader)
@@ -29,8 +30,9 @@ struct ForwardedRequest {
         frame = try reader.bytes(reader.remaining)
     }
 
-    var bytes: ByteSlice {
+    func encoded(at level: ClusterLevel) -> ByteSlice {
         var writer = ByteWriter(capacity: frame.count + 64)
+        writer.beginMessage(at: level)
         writer.write(client.principal, client.host, client.listener.name, client.credential)
         writer.bytes(frame)
         return writer.finish()

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastOperations
@@ -65,7 +66,8 @@ package final class RequestForwarder {
         metrics.forwardedRequests += 1
         let forwarded = ForwardedRequest(client: request.link.client, frame: request.frame)
         let isSent = node.router.forward(
-            forwarded.bytes, to: leader, on: request.link.protocolID, deadline: request.deadline + Self.forwardingMargin
+            forwarded.encoded(at: node.replica.broker.level), to: leader, on: request.link.protocolID,
+            deadline: request.deadline + Self.forwardingMargin
         ) { reply in
             if let reply { request.respond(relayed: reply) } else { request.refuse(.unanswered) }
         }

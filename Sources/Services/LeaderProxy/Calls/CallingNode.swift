@@ -7,7 +7,7 @@ import HoldfastPorts
 /// one for itself, too.
 package final class CallingNode {
     /// Runs a call. The last argument takes the encoded response.
-    typealias Handler = (ByteSlice, CallingNode, @escaping (Result<ByteSlice, OperationError>) -> Void) -> Void
+    typealias Handler = (ProxyPayload, CallingNode, @escaping (Result<ProxyPayload, OperationError>) -> Void) -> Void
 
     /// Maximum number of calls that wait for their response. Further calls wait in the pipe.
     private static let maximumRunningCalls = 10_000
@@ -29,7 +29,7 @@ package final class CallingNode {
 
     /// Sends a notification to the node. Notifications and responses arrive in the order in which they were sent.
     package func notify<Notification: LeaderNotification>(_ notification: Notification) {
-        let payload = notification.proxyPayload
+        let payload = notification.proxyPayload(at: pipe.level)
         guard !isBacklogged, payload.count <= ProxyMessage.maximumPayloadBytes,
             pipe.supports(Notification.level)
         else { return }
@@ -55,7 +55,7 @@ package final class CallingNode {
         }
     }
 
-    private func respond(to number: UInt64, _ result: Result<ByteSlice, OperationError>) {
+    private func respond(to number: UInt64, _ result: Result<ProxyPayload, OperationError>) {
         guard running.remove(number) != nil else { return }
         let limit = ProxyMessage.maximumPayloadBytes
         switch result {

@@ -83,16 +83,25 @@ extension AddSourcesCall {
     }
 }
 
+/// An encoded call, response or notification. It may wait for a leader while the cluster level rises.
+struct ProxyPayload: Equatable {
+    let bytes: ByteSlice
+    let level: ClusterLevel
+
+    var count: Int { bytes.count }
+}
+
 extension BinaryCodable {
-    var proxyPayload: ByteSlice {
-        var writer = ByteWriter()
+    func proxyPayload(at level: ClusterLevel) -> ProxyPayload {
+        let level = max(level, .first)
+        var writer = ByteWriter(level: level)
         encode(into: &writer)
-        return writer.finish()
+        return ProxyPayload(bytes: writer.finish(), level: level)
     }
 
-    /// Decodes a call, a response or a notification. Further bytes are ignored, so that a later build can add fields.
-    static func decode(proxyPayload: ByteSlice) -> Result<Self, OperationError> {
-        var reader = ByteReader(proxyPayload)
+    /// Decodes a call, a response or a notification. Further bytes are ignored.
+    static func decode(proxyPayload: ProxyPayload) -> Result<Self, OperationError> {
+        var reader = ByteReader(proxyPayload.bytes, level: proxyPayload.level)
         do { return .success(try Self(from: &reader)) } catch { return .failure(.unreadable) }
     }
 }

@@ -7,10 +7,10 @@ final class PendingCalls {
     private struct Call {
         let number: UInt64
         let id: CallID
-        let payload: ByteSlice
+        let payload: ProxyPayload
         let usage: QuotaUsage?
         let deadline: Instant
-        let completion: (Result<ByteSlice, OperationError>) -> Void
+        let completion: (Result<ProxyPayload, OperationError>) -> Void
     }
 
     private let budget: ProxyBudget
@@ -26,8 +26,8 @@ final class PendingCalls {
     init(_ budget: ProxyBudget) { self.budget = budget }
 
     func add(
-        _ id: CallID, _ payload: ByteSlice, for usage: QuotaUsage?, deadline: Instant,
-        _ completion: @escaping (Result<ByteSlice, OperationError>) -> Void
+        _ id: CallID, _ payload: ProxyPayload, for usage: QuotaUsage?, deadline: Instant,
+        _ completion: @escaping (Result<ProxyPayload, OperationError>) -> Void
     ) {
         if let error = budget.take(payload.count, for: usage, mayRefuse: deadline != .distantFuture) {
             return completion(.failure(error))
@@ -49,7 +49,7 @@ final class PendingCalls {
         }
     }
 
-    func complete(_ number: UInt64, _ result: Result<ByteSlice, OperationError>) {
+    func complete(_ number: UInt64, _ result: Result<ProxyPayload, OperationError>) {
         guard let call = calls.removeValue(forKey: number) else { return }
         budget.release(call.payload.count, for: call.usage)
         call.completion(result)

@@ -187,7 +187,7 @@ package final class QueueSession {
 
     func add(_ message: RoutableMessage, _ options: PublishOptions, of channel: QueueChannel) {
         if openChannel !== channel || openMessages.count == 0 { beginOperation(of: channel) }
-        openMessages.append(message, options)
+        openMessages.append(message, options, at: owner.host.level)
         if openMessages.byteCount >= Self.batchBytes { finishOpenOperation() }
     }
 

@@ -8,6 +8,8 @@ package protocol SessionHost: AnyObject {
     var isStopping: Bool { get }
     /// Whether the replicated state has sessions of this node.
     var hasStoredSessions: Bool { get }
+    /// Level at which messages are written.
+    var level: ClusterLevel { get }
 
     /// Keeps a pipe to the leader from now on, and has `QueueSessions.send` called in this turn of the event loop.
     func connect()

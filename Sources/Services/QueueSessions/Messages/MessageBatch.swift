@@ -24,7 +24,9 @@ package struct MessageBatch: Equatable {
 
         var byteCount: Int { writer.count }
 
-        mutating func append(_ message: RoutableMessage, _ options: PublishOptions) {
+        /// Adds a message. The whole batch has the `level` of its first one.
+        mutating func append(_ message: RoutableMessage, _ options: PublishOptions, at level: ClusterLevel) {
+            if count == 0 { writer.level = max(level, .first) }
             let start = writer.count
             writer.reserve(message.message.body.count + message.message.properties.count + 256)
             writer.uint32(0)
@@ -36,13 +38,15 @@ package struct MessageBatch: Equatable {
 
         mutating func finish() -> MessageBatch {
             defer { count = 0 }
-            return MessageBatch(bytes: writer.finish(), count: count)
+            return MessageBatch(bytes: writer.finish(), count: count, level: writer.level ?? .first)
         }
     }
 
     /// For each message: its whole size (u32), `PublishOptions` (u8), `RoutableMessage`.
     private(set) var bytes: ByteSlice
     private(set) var count: Int
+    /// Level at which the messages are encoded. A batch may be sent again after the cluster level has risen.
+    let level: ClusterLevel
 
     /// Size of the first message, in bytes.
     var firstSize: Int { bytes.count < 4 ? 0 : min(Int(bytes.uint32(at: 0)), bytes.count) }
@@ -54,7 +58,7 @@ package struct MessageBatch: Equatable {
 
     /// Removes and decodes the first message.
     mutating func next() throws(DecodeError) -> RoutableMessage {
-        var reader = ByteReader(bytes)
+        var reader = ByteReader(bytes, level: level)
         try reader.skip(5)
         let message = try RoutableMessage(from: &reader)
         bytes = bytes.dropFirst(bytes.count - reader.remaining)
@@ -79,11 +83,13 @@ package struct MessageBatch: Equatable {
 
 extension MessageBatch: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
+        writer.write(level, since: .second)
         writer.uint32(UInt32(count))
         bytes.encode(into: &writer)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
+        level = try reader.read(since: .second, else: .first)
         count = Int(try reader.uint32())
         var copy = ByteWriter(capacity: 0)
         copy.bytes(try reader.bytes(Int(try reader.uint32())))

@@ -168,7 +168,8 @@ final class ClusterObserver {
     private func number(_ replica: some ObservedReplica) -> Int { Int(replica.node.rawValue) - 1 }
 
     /// Checks the term and vote in a sent Raft message (I6). Its layout begins: kind (1 byte), group (4 bytes), term.
-    func frameSent(_ bytes: ByteSlice, from: Int, to: Int) -> String? {
+    func frameSent(_ frame: ByteSlice, from: Int, to: Int) -> String? {
+        let bytes = frame.withoutLevel
         guard bytes.count >= 13, (Self.voteRequest...Self.lastRaftKind).contains(bytes[0]) else { return nil }
         let term = bytes.uint64(at: 5)
         observed[from].highestSentTerm = max(observed[from].highestSentTerm, term)

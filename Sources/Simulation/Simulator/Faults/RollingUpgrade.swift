@@ -4,29 +4,34 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 
-/// Operator who restarts one node after another with support for `ClusterLevel.test`, and then raises the level.
+/// Operator who restarts one node after another with support for the highest level, and then raises the level. The
+/// first node goes back once.
 final class RollingUpgrade {
+    /// Levels of the nodes before the upgrade.
+    static let oldBuild = ClusterLevel.first...ClusterLevel.first
     /// Time between two steps, in microseconds.
     private static let interval: UInt64 = 250_000
 
     private unowned let simulation: Simulation
-    private var restarted = 0
+    /// Restarts that are still to come: the number of a machine, and the levels of its next build.
+    private var restarts: ArraySlice<(Int, ClosedRange<ClusterLevel>)>
     private var isDone = false
 
     init(simulation: Simulation, at time: UInt64) {
         self.simulation = simulation
+        let forward = (0..<simulation.plan.machines).map { ($0, ClusterLevel.supported) }
+        restarts = [(0, ClusterLevel.supported), (0, Self.oldBuild)] + forward[...]
         simulation.after(time) { [unowned self] in step() }
     }
 
     private func step() {
         guard !isDone else { return }
         simulation.after(Self.interval) { [unowned self] in step() }
-        // A cluster that has not committed anything yet would begin at the new level.
-        guard simulation.observer.committedIndex > 1 else { return }
-        guard restarted < simulation.machines.count else { return raiseLevel() }
-        let machine = simulation.machines[restarted]
-        restarted += 1
-        simulation.plan.settings.levels = ClusterLevel.supportedInTests
+        // A cluster that has not logged its level yet would begin at the new one.
+        guard simulation.machines.contains(where: { $0.node?.replica.membership.hasLevel == true }) else { return }
+        guard let (number, levels) = restarts.popFirst() else { return raiseLevel() }
+        let machine = simulation.machines[number]
+        simulation.plan.settings.levels = levels
         simulation.crash(machine, .killed)
         simulation.start(machine)
     }
@@ -53,8 +58,8 @@ final class RollingUpgrade {
         for machine in simulation.machines where !machine.isUp { simulation.start(machine) }
         return simulation.wait { [self] in
             guard isDone else { return "I17: the cluster level cannot be raised" }
-            let isMarked = simulation.machines.contains { $0.node?.replica.broker.testMark != nil }
-            return isMarked ? nil : "I17: the command of the new cluster level is not applied"
+            let isRaised = simulation.machines.contains { $0.node?.replica.broker.level == .highest }
+            return isRaised ? nil : "I17: the new cluster level is not applied"
         }
     }
 }

@@ -20,7 +20,7 @@ extension Simulation: FrameCarrier {
         let link = pairs[pair(from, to)]
         guard link.connection == connection else { return }
         let direction = link.direction(from: from)
-        let isHello = Self.helloKinds.contains(bytes[0])
+        let isHello = Self.helloKinds.contains(bytes.withoutLevel[0])
         if bytes.count > Self.maximumShortFrame, !isHello { stallIfFiltered(from: from, to: to) }
         if link.blocks[direction] > 0 {
             if isNeverLost(bytes) || isHello { link.held[direction].append(bytes) }
@@ -52,13 +52,17 @@ extension Simulation: FrameCarrier {
     private static let relay: UInt8 = 42
 
     /// Whether the frame is exempt from random loss. A broken connection can still lose it.
-    private func isNeverLost(_ frame: ByteSlice) -> Bool { plan.hasReliableLinks || frame[0] == Self.relay }
+    private func isNeverLost(_ frame: ByteSlice) -> Bool {
+        plan.hasReliableLinks || frame.withoutLevel[0] == Self.relay
+    }
 
     /// Longest frame that `LinkPair.longFrameFilters` lets pass, in bytes. Heartbeats fit, but records do not.
     private static let maximumShortFrame = 160
 
     private func passes(_ bytes: ByteSlice, _ link: LinkPair, _ direction: Int) -> Bool {
-        guard link.longFrameFilters[direction] > 0, bytes.count > Self.maximumShortFrame, bytes[0] != Self.relay else {
+        guard link.longFrameFilters[direction] > 0, bytes.count > Self.maximumShortFrame,
+            bytes.withoutLevel[0] != Self.relay
+        else {
             return true
         }
         guard link.longFramesToPass[direction] > 0 else { return false }

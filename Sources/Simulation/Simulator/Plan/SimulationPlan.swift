@@ -199,6 +199,7 @@ package struct SimulationPlan: Sendable {
         dedup = keep(DedupPlan(choices), for: .dedup)
         backup = keep(BackupPlan(choices), for: .backup)
         upgradeTime = keep(choices.number("upgrade-time", in: 500_000...2_000_000), for: .upgrade)
+        if upgradeTime != nil { settings.levels = RollingUpgrade.oldBuild }
         subscriptions = SubscriptionPlan(choices, mixed)
 
         groups?.configure(&kafka.groups)

@@ -60,7 +60,7 @@ final class AilingCluster {
         member.node?.transport.deliver = { [unowned self] event in
             if case .frame(let sender, let bytes) = event {
                 if ailments[id] == .cutOff || ailments[sender] == .cutOff { return }
-                if bytes[0] == hangsBefore?.rawValue { (ailments[id], hangsBefore) = (.hung, nil) }
+                if bytes.withoutLevel[0] == hangsBefore?.rawValue { (ailments[id], hangsBefore) = (.hung, nil) }
             }
             if ailments[id] == .hung { waiting[id, default: []].append(event) } else { deliver?(event) }
         }

@@ -109,11 +109,10 @@ struct BackedUpCluster {
     }
 
     func startAndRead(_ cluster: SimulatedCluster) throws -> [String] {
-        cluster.settings.levels = ClusterLevel.supportedInTests
         try cluster.start(cluster.member(1))
-        #expect(cluster.member(1).node?.replica.membership.configuration.level == .first)
+        #expect(cluster.member(1).node?.replica.membership.configuration.level == .highest)
         try #require(cluster.run(until: { cluster.leader != nil }))
-        #expect(cluster.member(1).node?.replica.broker.level == .first)
+        #expect(cluster.member(1).node?.replica.broker.level == .highest)
         return try writer.readAll(at: cluster.member(1), cluster)
     }
 

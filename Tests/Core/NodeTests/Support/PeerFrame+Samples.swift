@@ -63,7 +63,7 @@ extension PeerFrame {
                         rack: "r",
                         listeners: [
                             ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
-                        ]), levels: ClusterLevel.supportedInTests)),
+                        ]), levels: .first...ClusterLevel(rawValue: 2))),
             .report(sampleReport(members, position)),
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
@@ -80,7 +80,7 @@ extension PeerFrame {
             .repairReply(first: 6, .absent(base: base)),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true, ledLastTerm: true)), entries: []),
-            .chain(index: 5, chain: 6), .level(.test),
+            .chain(index: 5, chain: 6), .level(ClusterLevel(rawValue: 2)),
             .stateSamples([StateSample(point: StateSample.Point(index: 5, format: 7), digest: 6)]),
             .clockRequest(sentAt: .zero + .seconds(8)), .clock(milliseconds: 9, requestedAt: .zero + .seconds(8)),
             .voters(VoterStatus(offline: [NodeID(3)], outOfSync: [NodeID(2), NodeID(3)], behind: [NodeID(3)])),

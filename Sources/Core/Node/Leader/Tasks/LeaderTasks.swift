@@ -85,19 +85,12 @@ final class LeaderTasks: CommitWaiter {
         }
         propose(expiry.commands(replica, schedule, now: now))
         if let command = producerEviction.command(replica, now: now) { propose([command]) }
-        if owesTestMark { propose([.testMark]) }
         // The records of this turn must get their time first, so that the times in the log ascend.
         if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {
             isExpiringIDs = true
             leader.flushOpenEntry()
             propose([.records(.expireIDs(leader.dedupClock.stamp))], .idExpiry)
         }
-    }
-
-    /// Whether a leader that supports `ClusterLevel.test` has yet to write `Command.testMark`. It tries at every level,
-    /// so that a test of upgrades fails if a lower level does not refuse the command.
-    private var owesTestMark: Bool {
-        replica.settings.replication.levels.contains(.test) && replica.broker.testMark == nil
     }
 
     private func propose(_ commands: [Command], _ ticket: Ticket = .other) {

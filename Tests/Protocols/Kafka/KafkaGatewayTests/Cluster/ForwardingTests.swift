@@ -189,6 +189,6 @@ struct ForwardingTests {
         var writer = writer
         let listener = KafkaListener.plain.listener
         let client = ClientIdentity(principal: Principal.anonymous, host: "h", listener: listener)
-        return ForwardedRequest(client: client, frame: writer.finish().dropFirst(4)).bytes
+        return ForwardedRequest(client: client, frame: writer.finish().dropFirst(4)).encoded(at: .highest)
     }
 }

@@ -1,0 +1,23 @@
+/// Behaviour that differs between cluster levels. Other code asks for a rule by its name, and never compares levels.
+package struct LevelRules: Sendable {
+    fileprivate let level: ClusterLevel
+
+    /// Whether clients are served. Otherwise the leader first raises the level.
+    package var servesClients: Bool { level >= .first }
+    /// Whether a share group remains after its last subscription.
+    package var keepsEmptyShareGroups: Bool { level >= .first }
+    /// Whether a changed `max-age` of a policy counts as a removal only if it is shorter.
+    package var comparesMaximumAges: Bool { level >= .first }
+}
+
+extension ClusterLevel {
+    package var rules: LevelRules { LevelRules(level: self) }
+
+    /// Benefits of raising a cluster from this level to `target`, as phrases for operators.
+    package func gains(at target: ClusterLevel) -> [String] {
+        let all: [(level: ClusterLevel, gain: String)] = [
+            (.second, "formats that can hold the state of later features")
+        ]
+        return all.filter { self < $0.level && $0.level <= target }.map(\.gain)
+    }
+}

@@ -1,0 +1,1 @@
+"""cluster/dev/record-data: stores a filled cluster of a released build for the tests."""
