@@ -233,6 +233,7 @@ struct ClusterObserverTests {
 
     private func frame(_ kind: UInt8, term: UInt64, isGranted: Bool = false) -> ByteSlice {
         var writer = ByteWriter()
+        writer.beginMessage(at: .highest)
         writer.uint8(kind)
         writer.uint32(0)
         writer.uint64(term)

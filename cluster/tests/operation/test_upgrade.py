@@ -213,14 +213,10 @@ def test_the_spool_and_the_commands_of_level_1_work_with_a_new_cluster(level_1_p
     stored_cluster.create(cluster, "spooled")
     stored_cluster.add_spool(cluster)
     stored_cluster.check_spool(cluster)
-    for words in ("status", "health", "doctor", "topic list", "queue list", "group list", "cluster upgrade"):
-        holdfast(
-            cluster,
-            *words.split(),
-            "--admin",
-            cluster.admin,
-            *("--bootstrap", cluster.bootstrap) * (words == "topic list"),
-        )
+    for words in ("status", "health", "queue list", "group list", "cluster upgrade"):
+        holdfast(cluster, *words.split(), "--admin", cluster.admin)
+    assert "spooled" in holdfast(cluster, "topic", "list", "--bootstrap", cluster.bootstrap)
+    assert "RISK no-backup" in holdfast(cluster, "doctor", "--admin", cluster.admin, code=1)
     # A spool that the new build has opened can go back.
     for program in (require_binary(), level_1_program):
         cluster.binary = program

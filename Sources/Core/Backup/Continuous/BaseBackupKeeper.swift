@@ -89,9 +89,11 @@ final class BaseBackupKeeper {
 
     private func makeBaseBackup() {
         let timeline = task.timeline
-        let timeMs = replica.broker.clock
         let madeAtMs = nowMs
         let format = replica.broker.digestFormat
+        // Only commands move the broker's clock. A restore to a time before an upgrade must not get the new level.
+        let isUpgraded = timeline.baseBackups.last.map { $0.format != format } ?? false
+        let timeMs = isUpgraded ? replica.lastTimestamp : replica.broker.clock
         let onEncoded = requests.unlessCancelled { [unowned self] (result: Result<BackupServer.Base, DiskError>) in
             guard let (manifest, state) = result.value else {
                 isBusy = false
