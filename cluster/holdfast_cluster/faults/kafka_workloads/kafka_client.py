@@ -127,7 +127,8 @@ class Transactor(Client):
         self.producer.begin_transaction()
         for partition in range(self.site.partitions):
             self.producer.produce(LEDGER, f"{name} {partition}", partition=partition)
-        self.producer.flush()
+        # In a long outage, an unbounded flush lets records time out, and librdkafka then skips their sequence numbers.
+        self.producer.flush(CALL_SECONDS)
         ending = time.monotonic()
         try:
             if self.random.random() >= ABORTED_SHARE and self.call(self.producer.commit_transaction):
