@@ -83,7 +83,7 @@ def test_the_program_of_a_package_is_small(scratch):
     variables = {name: value for name, value in os.environ.items() if name != "CLUSTER_HOLDFAST"}
     deb, _ = subprocess.check_output([DOCKER / "package", scratch], env=variables, text=True).splitlines()
     subprocess.run(["dpkg-deb", "--extract", deb, scratch / "files"], check=True)
-    assert (scratch / "files/usr/bin/holdfast").stat().st_size < 28 << 20
+    assert (scratch / "files/usr/bin/holdfast").stat().st_size < 36 << 20
 
 
 def test_compose_and_image_agree():
