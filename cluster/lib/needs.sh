@@ -130,6 +130,25 @@ require_python() {
         fail "Python $1 or later is needed, but python3 is $(python3 --version 2>&1); put a newer python3 first on PATH"
 }
 
+# require_python_for 3.MINOR ARGUMENT...: like require_python, but installs nothing for --help and --list. Without
+# Python, the help is the comment at the top of the script.
+require_python_for() {
+    local version="$1" argument
+    shift
+    for argument in "$@"; do
+        ! have_package python3 || break
+        case "$argument" in
+            -h | --help)
+                sed -n '1d; /^#/!q; s/^# //p' "$0"
+                echo "With Python $version or later, $command_name --help also lists the options."
+                exit 0
+                ;;
+            --list) fail "--list needs Python $version or later; as root, run: apt-get install python3" ;;
+        esac
+    done
+    require_python "$version"
+}
+
 have_python() { [[ "$(python3 --version 2>&1)" =~ Python\ 3\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge "${1#3.}" ]; }
 
 # Tools that the fault suite needs to break a cluster. Only root can use all of them; other users run it without.
@@ -455,7 +474,7 @@ require_test_tools() {
 check_arguments() {
     local program="$1" command="$2" argument
     shift 2
-    if [ "$program" = local/main.py ]; then require_python 3.9; else require_python 3.10; fi
+    if [ "$program" = local/main.py ]; then require_python_for 3.9 "$@"; else require_python_for 3.10 "$@"; fi
     CLUSTER_ONLY_CHECK=1 python3 "$tools/$program" ${command:+"$command"} "$@" || exit $?
     for argument in "$@"; do
         case "$argument" in -h | --help) exit 0 ;; esac

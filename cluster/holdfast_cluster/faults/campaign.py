@@ -1,7 +1,6 @@
 """All rounds of a run of cluster/faults, grouped by stage."""
 
 import argparse
-import os
 import random
 import subprocess
 import time
@@ -13,9 +12,10 @@ from typing import Any
 from holdfast_cluster.certificates import encrypted_node, make_node_certificates
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import links, report, storage
-from holdfast_cluster.faults.catalogue import FAULTS, classes_of, family_of
+from holdfast_cluster.faults.abilities import Abilities
+from holdfast_cluster.faults.catalogue import FAULTS, classes_of
 from holdfast_cluster.faults.checkers import Checkers
-from holdfast_cluster.faults.machines import ClockNode, MovingNode, why_no_compiler
+from holdfast_cluster.faults.machines import ClockNode, MovingNode
 from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.outcomes import READ_AGAIN, Outcome, RunFolder
 from holdfast_cluster.faults.placed import Network, PlacedNode
@@ -91,23 +91,12 @@ class Campaign:
         self.outcomes, self.checkers = [], Checkers()
         self.networks = {}
         self.pace = 1 / 3 if arguments.brief else 1.0
-        root_problem = "--proxy" if arguments.proxy else "not root" if os.geteuid() != 0 else None
-        self.kernel_problem = root_problem or links.why_not()
-        self.no_namespaces = f"it needs network namespaces and nftables ({self.kernel_problem})"
-        self.machine = {
-            "strace": storage.why_no_strace(),
-            "loop": root_problem or storage.why_no_loop_devices(),
-            "fuse": root_problem or storage.why_no_fuse(),
-            "gcc": why_no_compiler(),
-            "bandwidth": self.no_namespaces if self.kernel_problem else links.why_no_limits(),
-        }
+        self.abilities = Abilities(arguments)
 
     def run(self) -> int:
-        if self.arguments.list:
-            return self.print_list()
         plan, skipped = {}, {}
         for name in classes_of(self.arguments.only):
-            if reason := self.why_not(FAULTS[name]):
+            if reason := self.abilities.why_not(FAULTS[name]):
                 skipped[name] = reason
                 print(report.wrapped(f"The class '{name}' cannot run here: {reason}", 0), flush=True)
                 continue
@@ -132,7 +121,7 @@ class Campaign:
         return conclude(self.folder, self.outcomes)
 
     def description(self, skipped: dict[str, str]) -> dict[str, Any]:
-        network = "a proxy" if self.kernel_problem else "network namespaces and nftables"
+        network = "a proxy" if self.abilities.kernel_problem else "network namespaces and nftables"
         one_round = {name: getattr(self.defaults, name) for name in ("only", "rounds", "seed")}
         return {
             "command": report.command(self.arguments, self.defaults),
@@ -150,30 +139,8 @@ class Campaign:
                 self.total += 1
                 self.play("links", [(FAULTS["isolate-leader"], self.arguments.seed + self.arguments.rounds + attempt)])
 
-    def print_list(self) -> int:
-        for fault in sorted((FAULTS[name] for name in classes_of(self.arguments.only)), key=family_of):
-            reason = self.why_not(fault)
-            remark = f"  [cannot run here: {reason}]" if reason else ""
-            print(f"{fault.name:<21}{family_of(fault):<11}{fault.words}{remark}")
-        return 0
-
-    def why_not(self, fault: Fault) -> str | None:
-        if self.arguments.peer_tls and "swap" in fault.needs:
-            return "the proxy cannot tell encrypted frames apart (--peer-tls)"
-        network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
-        for need in sorted(fault.needs - network.can):
-            if need not in self.machine:
-                return self.no_namespaces
-            if self.machine[need] is not None:
-                return self.machine[need]
-        return None
-
-    def uses_proxy(self, stage: str) -> bool:
-        """Only the proxy can delay, reorder and reset. All other stages use the network of the kernel if possible."""
-        return stage == "proxy" or self.kernel_problem is not None
-
     def network(self, stage: str) -> Network:
-        kind = ProxyNetwork if self.uses_proxy(stage) else links.KernelNetwork
+        kind = ProxyNetwork if self.abilities.uses_proxy(stage) else links.KernelNetwork
         if kind not in self.networks:
             self.networks[kind] = kind(max(NODE_COUNTS.values()), SITES)
         return self.networks[kind]

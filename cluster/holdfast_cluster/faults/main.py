@@ -5,7 +5,9 @@ from __future__ import annotations
 import argparse
 import os
 import shlex
+import shutil
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -18,6 +20,7 @@ from holdfast_cluster.faults import clocks, crashes, cuts, disks, five_nodes, me
 from holdfast_cluster.faults import lost_entries, outages, spaces  # noqa: F401
 
 # isort: on
+from holdfast_cluster.faults.abilities import Abilities
 from holdfast_cluster.faults.applications import contract
 from holdfast_cluster.faults.applications.examples import EXAMPLES
 from holdfast_cluster.faults.applications.options import Options
@@ -92,7 +95,11 @@ def add_application_options(parser: argparse.ArgumentParser) -> None:
 
 def add_broker_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("testing the broker, with the suite's own Kafka, AMQP and RocketMQ clients")
-    group.add_argument("--list", action="store_true", help="list the fault classes, and why some cannot run here")
+    group.add_argument(
+        "--list",
+        action="store_true",
+        help="list the fault classes, and why some cannot run here; unlike a run, it installs no missing tools",
+    )
     group.add_argument(
         "--only",
         action="append",
@@ -165,6 +172,8 @@ def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
+    if arguments.list:
+        return in_namespaces(arguments, lambda: Abilities(arguments).print_list())
     from holdfast_cluster.faults.applications import run as applications
 
     if arguments.check and "scenes" in RunFolder(arguments.check).description():
@@ -178,13 +187,19 @@ def main() -> int:
     if arguments.check:
         return check_again(arguments.check)
     with lock(default_root() / "faults"):
-        if os.geteuid() == 0 and not arguments.proxy:
-            try:
-                return spaces.run_inside(lambda: run(Campaign, arguments))
-            except PermissionError as error:
-                print(f"cluster/faults: running as with --proxy, without namespaces: {error}", file=sys.stderr)
-                arguments.proxy = True
-        return run(Campaign, arguments)
+        return in_namespaces(arguments, lambda: run(Campaign, arguments))
+
+
+def in_namespaces(arguments: argparse.Namespace, body: Callable[[], int]) -> int:
+    """Runs `body` in new namespaces, if this user can create them."""
+    # --list installs nothing, so `ip` may be missing.
+    if os.geteuid() == 0 and not arguments.proxy and (shutil.which("ip") or not arguments.list):
+        try:
+            return spaces.run_inside(body)
+        except PermissionError as error:
+            print(f"cluster/faults: running as with --proxy, without namespaces: {error}", file=sys.stderr)
+            arguments.proxy = True
+    return body()
 
 
 def run(campaign: type[Campaign], arguments: argparse.Namespace) -> int:
