@@ -29,6 +29,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # With the history, the fast tier lints only the Swift files and scripts that have changed.
+          fetch-depth: 0
 
       # The checkout belongs to the runner's user, but the container runs as root.
       - run: git config --system --add safe.directory "$PWD"

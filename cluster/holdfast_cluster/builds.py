@@ -33,6 +33,10 @@ FIRST_TARGETS = ("Broker", "Compaction", "Replication", "RocketMQWire")
 LINK_ORDER = REPOSITORY / "cluster" / "lib" / ".link-order"
 # Seconds between two lines of progress, if the output is not a terminal.
 PROGRESS_SECONDS = 20
+# A warning about a Swift file. If it is inside of a macro, only its note names the file.
+WARNING = re.compile(
+    r"^(?:`- )?(/.+\.swift:\d+:\d+: (?:warning: |note: expanded code originates here).*)", re.MULTILINE
+)
 
 
 @dataclass(frozen=True)
@@ -120,6 +124,10 @@ class Build:
         """File with the output of the last build."""
         return self.folder / "build.log"
 
+    @property
+    def warnings_file(self) -> Path:
+        return self.folder / f"{self.name}-warnings"
+
     def of_copy(self, package: Path) -> Build:
         """The same build for a copy of the package."""
         return replace(self, package=package, folder=package / ".build")
@@ -158,9 +166,12 @@ class Build:
         command = self.command + (["--build-tests", "--disable-xctest"] if has_tests else [])
         progress = progress or Progress()
         with lock(self.folder / f"{self.name}-build"), open(self.log, "wb", 0) as log, progress.counting(targets):
-            if not any(self.products.glob("Modules/*.swiftmodule")):
-                self._run(self.command, FIRST_TARGETS, log, progress, niceness)
-            self._run(command, targets, log, progress, niceness)
+            try:
+                if not any(self.products.glob("Modules/*.swiftmodule")):
+                    self._run(self.command, FIRST_TARGETS, log, progress, niceness)
+                self._run(command, targets, log, progress, niceness)
+            finally:
+                self.save_warnings(progress.compiled)
         return progress.compiled
 
     def _run(
@@ -187,6 +198,22 @@ class Build:
         """Errors and warnings of the last build."""
         routine = re.compile(r"\[\d+/\d+\] |Building for |Build .*complete|remark: Incremental compilation|$")
         return "\n".join(line for line in self.log.read_text(errors="replace").splitlines() if not routine.match(line))
+
+    def warnings(self) -> list[str]:
+        """The compiler's warnings about all modules, including those that an earlier build has compiled."""
+        return self.warnings_file.read_text().splitlines() if self.warnings_file.exists() else []
+
+    def save_warnings(self, compiled: Collection[str]) -> None:
+        """Replaces the warnings about the modules `compiled` by those in the log.
+
+        An incremental build does not repeat a warning. -warnings-as-errors would break cluster/up on a newer toolchain.
+        """
+        others = [
+            f"{self.package / target.folder}/" for name, target in package_targets().items() if name not in compiled
+        ]
+        kept = [line for line in self.warnings() if line.startswith(tuple(others))]
+        new = WARNING.findall(re.sub(r"\x1b\[[\d;]*m", "", self.messages()))
+        self.warnings_file.write_text("".join(f"{line}\n" for line in sorted({*kept, *new})))
 
     def objects(self, modules: Iterable[str]) -> list[Path]:
         """Object files of `modules`. Those of source files that were deleted are left out."""

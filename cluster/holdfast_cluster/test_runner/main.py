@@ -18,7 +18,7 @@ from holdfast_cluster.test_runner.parts import Part, run_parts, say
 from holdfast_cluster.test_runner.reports import Counts, append_history
 from holdfast_cluster.test_runner.runs import PROGRAMS, PYTHON_TESTS, RESULTS, PythonRun, SwiftRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
-from holdfast_cluster.test_runner.style import changed_paths, check_style, check_types
+from holdfast_cluster.test_runner.style import changed_paths, check_committed, check_style, check_warnings
 from holdfast_cluster.test_runner.tiers import (
     TIERS,
     clean_commit,
@@ -165,16 +165,15 @@ def tier_parts(arguments, build, has_release_passed):
     # The last steps of this build use one core. In the slower tiers, it gets half a share, so that it ends first.
     niceness = BACKGROUND if tier == "fast" else 3
     built = build_part("build Swift tests", build, needs=(programs,), niceness=niceness, done=names)
-    # The formatter needs over a minute for all files, so the fast tier checks only those that are not committed.
-    style = Part("style", lambda: check_style(changed_paths() if tier == "fast" else None), (installed,))
+    style = Part("style and types", lambda: check_committed(tier), (installed,))
     return [
         installed,
         programs,
         *others,
         style,
-        *([] if tier == "fast" else [Part("Python types", check_types, (installed,))]),
         clients,
         built,
+        Part("Swift warnings", lambda: check_warnings(build), (built,)),
         simulator.part(installed, built if tier == "fast" else programs, niceness=BACKGROUND),
         SwiftRun(build).part(built, after=(clients,)),
     ]

@@ -77,15 +77,6 @@ def test_a_wrong_size_is_refused_before_anything_is_built():
     assert done.returncode == 2 and "--nodes" in done.stderr and "building" not in done.stderr
 
 
-@pytest.mark.slow
-def test_scripts_pass_shellcheck():
-    scripts = [*COMMANDS, *REPOSITORY.glob("cluster/lib/*.sh"), REPOSITORY / ".ci" / "run"]
-    scripts += [*(REPOSITORY / "docker" / name for name in ("libraries", "package", "release"))]
-    scripts += [*REPOSITORY.glob("docker/package.d/p*")]
-    done = subprocess.run(["shellcheck", "-x", *map(str, scripts)], capture_output=True, text=True, cwd=REPOSITORY)
-    assert done.returncode == 0, done.stdout
-
-
 def test_the_ports_of_other_protocols_move_with_the_kafka_port():
     assert [Ports().of("rocketmq", node) for node in (1, 2, 3)] == [9876, 9877, 9878]
     assert Ports(kafka=19092) == Ports(kafka=19092, amqp=15672, rocketmq=19876)
