@@ -37,7 +37,8 @@ let modules: KeyValuePairs<String, [Target]> = [
     ],
     "Protocols/AMQP": [
         .target(name: "AMQPWire", dependencies: ["Records"]),
-        .target(name: "AMQPGateway", dependencies: ["GatewayCore", "AMQPWire"]),
+        .target(name: "AMQPMessages", dependencies: ["Queues", "AMQPWire"]),
+        .target(name: "AMQPGateway", dependencies: ["GatewayCore", "AMQPMessages"]),
     ],
     "Protocols/RocketMQ": [
         .target(name: "RocketMQWire", dependencies: ["Bytes"]),
@@ -87,9 +88,11 @@ let modules: KeyValuePairs<String, [Target]> = [
     ],
     "Simulation": [
         .target(name: "SimulatedIO", dependencies: ["LogStore"]),
+        .target(name: "TestCluster", dependencies: ["Backup", "AMQPMessages", "SimulatedIO"]),
+        .target(name: "TestGateways", dependencies: ["GatewayCore", "KafkaWire", "RocketMQWire", "TestCluster"]),
         .target(
             name: "Simulator",
-            dependencies: ["Backup", "Bootstrap", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "SimulatedIO"]),
+            dependencies: ["Bootstrap", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "TestGateways"]),
         .target(name: "SpoolSimulator", dependencies: ["Spool", "KafkaImport", "Simulator"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["CLICore", "SpoolSimulator"]),
     ],
@@ -102,6 +105,8 @@ let tests: [Target] = [
     .target(name: "TestSupport", dependencies: ["Records", "Digests"], path: "Tests/TestSupport"),
     .target(name: "TestTiers", path: "Tests/TestTiers"),
     .target(name: "Lockstep", path: "Tests/Lockstep"),
+    // A test target, because it uses the internals of Node, Queues and Backup.
+    .testTarget(name: "HoldfastTestRigs", dependencies: ["TestCluster", "TestSupport"], path: "Tests/TestRigs"),
     .testTarget(name: "BytesTests", dependencies: ["TestSupport"]),
     .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
     .testTarget(name: "RecordsTests", dependencies: ["TestSupport"]),
@@ -112,16 +117,21 @@ let tests: [Target] = [
     .testTarget(name: "BrokerTests", dependencies: ["Broker", "TestSupport"]),
     .testTarget(name: "LogStoreTests", dependencies: ["SystemIO", "SimulatedIO"]),
     .testTarget(name: "ReplicationTests", dependencies: ["Replication", "SimulatedIO"]),
-    .testTarget(name: "NodeTests", dependencies: ["ObjectStorage", "Simulator", "TestSupport"]),
+    .testTarget(name: "NodeTests", dependencies: ["HoldfastTestRigs"]),
+    .testTarget(name: "QueuesTests", dependencies: ["HoldfastTestRigs"]),
+    .testTarget(name: "BackupTests", dependencies: ["ObjectStorage", "HoldfastTestRigs"]),
     .testTarget(name: "MigrationTests", dependencies: ["Migration", "SimulatedIO", "TestSupport"]),
     .testTarget(name: "QueueSessionsTests", dependencies: ["QueueSessions", "TestSupport"]),
     .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "TestSupport"]),
-    .testTarget(name: "GatewayCoreTests", dependencies: ["Simulator", "TestSupport"]),
-    .testTarget(name: "KafkaGatewayTests", dependencies: ["Simulator", "TestSupport"]),
+    .testTarget(
+        name: "GatewayCoreTests", dependencies: ["KafkaGateway", "RocketMQGateway", "TestGateways", "TestSupport"]),
+    .testTarget(name: "KafkaGatewayTests", dependencies: ["KafkaGateway", "TestGateways", "TestSupport"]),
     .testTarget(name: "AMQPWireTests", dependencies: ["AMQPWire", "TestSupport"]),
-    .testTarget(name: "AMQPGatewayTests", dependencies: ["Simulator", "TestSupport"]),
+    .testTarget(name: "AMQPGatewayTests", dependencies: ["AMQPGateway", "TestGateways", "TestSupport"]),
     .testTarget(name: "RocketMQWireTests", dependencies: ["Digests", "RocketMQWire"]),
-    .testTarget(name: "RocketMQGatewayTests", dependencies: ["Simulator", "TestSupport"]),
+    .testTarget(
+        name: "RocketMQGatewayTests",
+        dependencies: ["KafkaGateway", "AMQPGateway", "RocketMQGateway", "TestGateways", "TestSupport"]),
     .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "TestSupport"]),
     .testTarget(name: "ObjectStorageTests", dependencies: ["ObjectStorage"]),
     .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "Lockstep", "TestSupport"]),

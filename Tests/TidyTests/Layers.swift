@@ -67,7 +67,10 @@ enum Layers {
         "KafkaGateway": services.union([
             "KafkaWire", "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node", "Queues", "Access",
         ]),
-        "AMQPGateway": services.union(["AMQPWire", "Bytes", "Ports", "Records", "Broker", "Node", "Queues", "Access"]),
+        "AMQPMessages": ["AMQPWire", "Bytes", "Records", "Broker", "Queues"],
+        "AMQPGateway": services.union([
+            "AMQPWire", "AMQPMessages", "Bytes", "Ports", "Records", "Broker", "Node", "Queues", "Access",
+        ]),
         "RocketMQGateway": services.union([
             "RocketMQWire", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues", "Access",
         ]),
@@ -78,7 +81,7 @@ enum Layers {
         "Reports": ["Bytes"],
         "AdminCore": belowProgram,
         "Configuration": belowProgram.union(gateways).union([
-            "AdminCore", "NamePatterns", "ClientSockets", "ObjectStorage",
+            "AMQPMessages", "AdminCore", "NamePatterns", "ClientSockets", "ObjectStorage",
         ]),
         "Listeners": belowProgram.union(program(below: "Listeners")).union(["NamePatterns", "ClientSockets"]),
         "Monitoring": belowProgram.union(program(below: "Monitoring")).union(["ClientSockets"]),
@@ -93,10 +96,18 @@ enum Layers {
         "CPosix": [],
         "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union(services).union([
-            "Compression", "SystemIO", "Configuration", "Server", "HoldfastClient", "Reports",
+            "AMQPMessages", "Compression", "SystemIO", "Configuration", "Server", "HoldfastClient", "Reports",
         ]),
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
-        "Simulator": cores.union(codecs).union(gateways).union(services).union(["Compression", "SimulatedIO"]),
+        "TestCluster": [
+            "Bytes", "Ports", "Raft", "LogStore", "Node", "Queues", "Backup", "AMQPMessages", "SimulatedIO",
+        ],
+        "TestGateways": [
+            "Bytes", "Ports", "Broker", "Node", "Access", "GatewayCore", "KafkaWire", "RocketMQWire", "TestCluster",
+        ],
+        "Simulator": cores.union(codecs).union(gateways).union(services).union([
+            "Compression", "SimulatedIO", "TestGateways",
+        ]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
             "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
             "KafkaImport", "Digests", "COpenSSL",

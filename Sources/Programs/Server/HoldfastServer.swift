@@ -72,13 +72,11 @@ package final class HoldfastServer {
         try Self.keepCompanions(on: disk)
         var settings = configuration.gatewaySettings
         if let key { settings.access.mockSaltSecret = key.current.mockSaltSecret }
-        var gateways: [any Gateway] = []
         runtime = NodeRuntime(node)
         let ticks = max(Self.gatewayTickMilliseconds / node.settings.tickMilliseconds, 1)
-        let hub = runtime.serveClients(settings, ticksPerGatewayTick: ticks) { hub in
-            hub.turns.stopwatch = { SystemClock.now }
-            gateways = configuration.access.protocols.map { $0.makeGateway(hub, configuration, logger) }
-        }
+        let hub = runtime.serveClients(settings, ticksPerGatewayTick: ticks)
+        hub.turns.stopwatch = { SystemClock.now }
+        let gateways = configuration.access.protocols.map { $0.makeGateway(hub, configuration, logger) }
         try configuration.joinShards(hub, keys: key, loop: loop)
         try configuration.acceptTokens(hub, disk: disk, loop: loop, logger: logger)
         peers = PeerDirectory(links, node.replica, configuration, logger)

@@ -15,15 +15,10 @@ package final class NodeRuntime {
 
     package init(_ node: Node) { self.node = node }
 
-    /// Creates the hub and its gateways, and passes the replica's events on to them. Call it at most once.
-    /// - Parameters:
-    ///   - ticksPerGatewayTick: Number of calls of `tick` between two checks of the gateways' deadlines.
-    ///   - makeGateways: Creates the gateways. Each one adds itself to the hub.
-    @discardableResult package func serveClients(
-        _ settings: GatewaySettings, ticksPerGatewayTick: Int = 1, makeGateways: (GatewayHub) -> Void
-    ) -> GatewayHub {
+    /// Creates the hub, and passes the replica's events on to it. Call it at most once, and then create the gateways.
+    /// - Parameter ticksPerGatewayTick: Number of calls of `tick` between two checks of the gateways' deadlines.
+    package func serveClients(_ settings: GatewaySettings, ticksPerGatewayTick: Int = 1) -> GatewayHub {
         let hub = GatewayHub(node: node, settings: settings)
-        makeGateways(hub)
         node.replica.brokerCallbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
         node.replica.brokerCallbacks.onRemoteSegmentLoaded = { [unowned hub] in
             hub.onApplied(BrokerChanges(partition: $0))

@@ -1,5 +1,5 @@
 import HoldfastPorts
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 

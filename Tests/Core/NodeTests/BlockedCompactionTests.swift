@@ -3,13 +3,14 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Compaction unblocks writes, even if its result is much larger than the reserve of three segments.
 struct BlockedCompactionTests {

@@ -2,12 +2,12 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
-@testable import HoldfastSimulator
 
 /// The cluster time, on which a majority of the clocks agrees.
 @Suite struct ClockTests {

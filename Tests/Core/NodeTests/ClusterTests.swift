@@ -5,8 +5,10 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
+
+@testable import HoldfastTestRigs
 
 /// Whole nodes over simulated disks and links.
 @Suite struct ClusterTests {

@@ -3,13 +3,14 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Compacted topics with the default `segment.ms`, on a disk with room for 50 segments.
 struct EarlyCompactionTests {

@@ -4,12 +4,13 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastBackup
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// A node deletes segments before it has the entries that freed them. It first adopts a peer's snapshot.
 @Suite struct EarlyDeletionTests {

@@ -3,11 +3,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// A failing disk neither leads nor hides.
 @Suite struct FailingDiskTests {

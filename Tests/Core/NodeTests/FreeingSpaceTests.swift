@@ -5,13 +5,14 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Freeing space always ends, and always works.
 @Suite struct FreeingSpaceTests {

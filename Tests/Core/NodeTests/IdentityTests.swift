@@ -1,6 +1,6 @@
 import HoldfastLogStore
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode

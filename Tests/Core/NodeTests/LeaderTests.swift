@@ -3,10 +3,12 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
+
+@testable import HoldfastTestRigs
 
 /// A `Leader` lives for one term.
 @Suite struct LeaderTests {

@@ -2,10 +2,11 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// Clusters whose nodes support different levels. Each test begins with three nodes that support only level 1.
 @Suite struct LevelTests {

@@ -2,12 +2,13 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// Tests of the offset index, which finds a partition's offset in the log.
 ///

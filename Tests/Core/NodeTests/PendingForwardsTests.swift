@@ -1,12 +1,13 @@
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Requests that a node passes on to the leader.
 struct ForwardsTests {

@@ -2,13 +2,14 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// Producers that keep running while their cluster is replaced.
 struct ProducerIDTests {

@@ -4,12 +4,13 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// A reader pays for its own batches, in disk reads and in memory, and not for the others in their log entry.
 @Suite struct ReadCostTests {

@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// Slots of old segments are on disk only. Reading, replication and repair must work as if they were in memory.
 @Suite struct ReleasedSlotTests {

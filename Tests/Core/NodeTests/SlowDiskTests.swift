@@ -1,11 +1,12 @@
 import HoldfastLogStore
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// A slow disk neither fills a node's memory nor holds up the cluster.
 @Suite struct SlowDiskTests {

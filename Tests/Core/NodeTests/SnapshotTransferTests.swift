@@ -4,11 +4,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Followers whose next entry the leader has deleted. They fetch a state snapshot in small pieces, begin their log
 /// anew, and receive the live entries, whatever happens in between.

@@ -4,11 +4,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// The watermark: a leader refuses records before disks are full.
 @Suite struct SpaceTests {

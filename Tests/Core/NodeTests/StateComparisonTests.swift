@@ -2,12 +2,13 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 @Suite struct StateComparisonTests {
     private func begin(seed: UInt64 = 27, interval: Duration = .milliseconds(200)) throws -> (SimulatedCluster, Writer)

@@ -1,6 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 

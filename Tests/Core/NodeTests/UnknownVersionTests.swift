@@ -1,10 +1,11 @@
 import HoldfastBytes
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastLogStore
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// A file of another build has a valid checksum and an unknown version. The node must not start, and change nothing.
 @Suite struct UnknownVersionTests {

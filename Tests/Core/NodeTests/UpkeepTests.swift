@@ -1,11 +1,12 @@
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 @Suite struct UpkeepTests {
     private func settings() -> NodeSettings {

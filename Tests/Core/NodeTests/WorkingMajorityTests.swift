@@ -1,6 +1,6 @@
 import HoldfastPorts
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestCluster
 import HoldfastTestTiers
 import Testing
 

@@ -3,7 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastOperations
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 /// Operation on one resource, for the rules of a test.

@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 /// Client connection that keeps the text that the node sends.
@@ -33,10 +33,11 @@ final class NoteCluster {
         settings.log.segmentBytes = 16 << 10
         cluster = try SimulatedCluster(count: 3, seed: 5, settings: settings)
         for member in cluster.members {
-            let served = member.serve(gatewaySettings)
-            hubs.append(served.gateways)
-            kafka.append(served.kafka)
-            notes.append(NoteGateway(served.gateways))
+            member.serve(gatewaySettings) { hub in
+                hubs.append(hub)
+                kafka.append(KafkaGateway(hub, settings: KafkaSettings()))
+                notes.append(NoteGateway(hub))
+            }
         }
     }
 

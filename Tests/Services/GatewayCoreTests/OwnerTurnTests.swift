@@ -8,7 +8,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

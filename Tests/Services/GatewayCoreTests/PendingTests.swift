@@ -9,13 +9,13 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulatedIO
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
 @testable import HoldfastLeaderProxy
 @testable import HoldfastQueues
-@testable import HoldfastSimulator
 
 extension ProxyCluster {
     fileprivate func ask<Value>(_ body: (@escaping (Result<Value, OperationError>) -> Void) -> Void) throws -> Value {

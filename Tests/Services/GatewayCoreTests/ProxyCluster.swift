@@ -8,7 +8,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 extension GatewayHub {
@@ -125,7 +125,7 @@ final class ProxyCluster {
         key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "t")), partition: 0)
     }
 
-    private func serve(_ member: Machine) { gateways[member.id] = ProxyGateway(member.serve(settings).gateways) }
+    private func serve(_ member: Machine) { gateways[member.id] = member.serve(settings) { ProxyGateway($0) } }
 
     func restart(_ member: Machine) throws {
         try cluster.start(member)

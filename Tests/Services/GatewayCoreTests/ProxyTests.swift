@@ -6,7 +6,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 @testable import HoldfastGatewayCore

@@ -4,7 +4,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 /// Tests that a node can serve a second protocol beside Kafka's. Neither gateway refers to the other.

@@ -5,7 +5,7 @@ import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

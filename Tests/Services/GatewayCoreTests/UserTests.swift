@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 struct UserTests {

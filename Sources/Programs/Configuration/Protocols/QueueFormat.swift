@@ -1,4 +1,4 @@
-import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastQueues
 
 /// Format of the message properties that queues store. It is the same on all nodes, regardless of their listeners.

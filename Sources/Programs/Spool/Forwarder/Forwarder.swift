@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords

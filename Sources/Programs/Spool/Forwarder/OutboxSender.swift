@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes

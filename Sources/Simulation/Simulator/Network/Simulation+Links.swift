@@ -11,7 +11,7 @@ extension Simulation: FrameCarrier {
         return low * machines.count - low * (low + 1) / 2 + (high - low - 1)
     }
 
-    func send(_ frame: ByteSlice, from sender: NodeID, to receiver: NodeID, over connection: Int) {
+    package func send(_ frame: ByteSlice, from sender: NodeID, to receiver: NodeID, over connection: Int) {
         send(frame, from: Int(sender.rawValue) - 1, to: Int(receiver.rawValue) - 1, over: connection)
     }
 

@@ -15,7 +15,7 @@ extension Simulation {
     /// links carry, and the later checks have time limits.
     var hasSlowLinks: Bool { plan.bandwidth != nil && now < plan.safetyPhase }
 
-    func bytesPerTick(from sender: NodeID, to receiver: NodeID) -> Int? {
+    package func bytesPerTick(from sender: NodeID, to receiver: NodeID) -> Int? {
         if let slowLink, sender == slowLink.node || receiver == slowLink.node {
             return slowLink.bandwidth * plan.settings.tickMilliseconds
         }

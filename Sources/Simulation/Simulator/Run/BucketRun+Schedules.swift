@@ -70,7 +70,7 @@ extension BucketRun {
         let base = try timeline(of: 0).baseBackups.last
         try wait { try timeline(of: 0).baseBackups.last == base ? "O6: the next leader stores no base backup" : nil }
         log("nemesis", "resumes", "node \(old.id)")
-        _ = old.resume()
+        old.resume()
         try pass(.milliseconds(500))
         setLinks(of: old, in: site, up: true)
     }

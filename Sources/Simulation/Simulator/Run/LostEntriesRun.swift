@@ -160,7 +160,7 @@ package final class LostEntriesRun {
 
     private func heal() {
         for machine in nodes.machines {
-            _ = machine.resume()
+            machine.resume()
             for other in nodes.machines where !nodes.cluster.network.isUp(machine.id, other.id) {
                 nodes.log(machine, "has its link again", "to node \(other.id)")
                 nodes.cluster.network.setLink(machine.id, other.id, up: true)

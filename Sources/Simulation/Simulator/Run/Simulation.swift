@@ -43,6 +43,8 @@ package final class Simulation {
     private(set) lazy var clusterOperator = ClusterOperator(simulation: self)
     /// Nil in a run without continuous backup.
     private(set) lazy var backup = plan.backup.map { BackupWorkload(simulation: self, plan: $0) }
+    /// Events that have arrived during the pause of a machine, in order, by its number.
+    private var heldEvents: [Int: [SimulationEvent]] = [:]
     /// Closures that `after` has scheduled, by token; nil for an unused token.
     private var timers: [(() -> Void)?] = []
     /// Tokens that can be reused.
@@ -166,7 +168,7 @@ package final class Simulation {
         let machine = machines[number]
         guard machine.isUp, incarnation == nil || machine.incarnation == incarnation else { return nil }
         guard machine.isPaused else { return machine }
-        machine.hold(event)
+        heldEvents[number, default: []].append(event)
         return nil
     }
 
@@ -175,7 +177,7 @@ package final class Simulation {
         trace.event(now, 1, number, 0)
         while machine.store?.deliverNext() == true {}
         machine.transport?.tick()
-        machine.runtime?.tick()
+        machine.tick()
         finishTurn(machine)
         scheduleTick(machine)
     }
@@ -375,6 +377,7 @@ package final class Simulation {
         let wasWithoutPower = machine.disk.isWithoutPower
         for socket in sockets where socket.machine == machine.number { socket.onProcessEnding() }
         nemesis.recordPowerLoss(machine.crash(losesPower: how == .power), in: self)
+        heldEvents[machine.number] = nil
         breakLinks(machine, isSilent: how == .power)
         breakSockets(machine, isSilent: how == .power || machine.isUnreachable)
         if wasWithoutPower { schedule(.start(machine: machine.number), after: nemesis.restartDelay()) }
@@ -384,7 +387,8 @@ package final class Simulation {
         guard machine.isUp, machine.isPaused else { return }
         logEvent("node \(machine.id)", "resumed")
         // Events that arrived during the pause are handled before all later ones.
-        queue.addFirst(machine.resume(), at: now)
+        machine.resume()
+        queue.addFirst(heldEvents.removeValue(forKey: machine.number) ?? [], at: now)
     }
 
     // MARK: Disks

@@ -3,12 +3,13 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastRaft
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Damage to entries that the others have deleted: no copy is left, and none is needed.
 @Suite struct DeletedDamageTests {

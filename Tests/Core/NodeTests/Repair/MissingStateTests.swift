@@ -3,11 +3,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Nodes whose only snapshot is damaged, and whose log does not begin with the first entry any more.
 @Suite struct MissingStateTests {

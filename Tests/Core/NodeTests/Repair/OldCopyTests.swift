@@ -4,11 +4,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
-@testable import HoldfastSimulator
+@testable import HoldfastTestRigs
 
 /// Nodes that are restored from an older copy of their data.
 @Suite struct OldCopyTests {
@@ -253,7 +254,7 @@ import Testing
         try restore(restored, copy, asImage: false)
         try cluster.acceptLoss(at: third, starting: [third])
         try #require(cluster.run(until: { third.node?.status.isReady == true }))
-        _ = leader.resume()
+        leader.resume()
         try expectLeftOut(leader, of: cluster)
     }
 

@@ -4,11 +4,12 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// Damage to durable entries, on stopped and on running nodes. It is named, and repaired with copies from other nodes,
 /// while the cluster serves.

@@ -2,11 +2,12 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastTestRigs
 
 /// A cluster whose nodes may fail without closing their connections. A producer writes five records a second.
 final class AilingCluster {

@@ -4,10 +4,11 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestCluster
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastTestRigs
 
 /// A cluster with a producer and an operator.
 final class MembershipStory {

@@ -8,7 +8,7 @@ import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

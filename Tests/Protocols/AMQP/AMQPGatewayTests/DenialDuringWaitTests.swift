@@ -6,7 +6,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -9,7 +9,7 @@ import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -7,7 +7,7 @@ import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastQueueSessions
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

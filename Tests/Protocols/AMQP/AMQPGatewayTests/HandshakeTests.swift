@@ -8,7 +8,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -4,7 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastGatewayCore
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -7,7 +7,7 @@ import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -6,7 +6,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

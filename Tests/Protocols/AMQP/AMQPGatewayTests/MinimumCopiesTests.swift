@@ -5,7 +5,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
@@ -6,7 +7,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

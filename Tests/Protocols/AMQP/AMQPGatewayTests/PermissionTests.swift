@@ -5,7 +5,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 struct PermissionTests {

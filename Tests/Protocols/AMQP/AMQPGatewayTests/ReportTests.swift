@@ -1,11 +1,12 @@
 import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

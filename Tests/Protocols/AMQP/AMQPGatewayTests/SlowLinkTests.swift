@@ -6,7 +6,7 @@ import HoldfastLeaderProxy
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastQueueSessions
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -1,6 +1,6 @@
 import HoldfastAMQPWire
 import HoldfastBytes
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 struct StallTests {

@@ -9,7 +9,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueueSessions
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

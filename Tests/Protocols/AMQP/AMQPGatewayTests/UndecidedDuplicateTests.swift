@@ -1,4 +1,5 @@
 import HoldfastAMQPGateway
+import HoldfastAMQPMessages
 import HoldfastAMQPWire
 import HoldfastAccess
 import HoldfastBroker
@@ -6,7 +7,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -3,7 +3,7 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

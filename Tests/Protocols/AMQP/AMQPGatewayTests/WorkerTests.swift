@@ -9,7 +9,7 @@ import HoldfastQueueSessions
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

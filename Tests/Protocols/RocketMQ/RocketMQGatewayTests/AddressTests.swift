@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastNode
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

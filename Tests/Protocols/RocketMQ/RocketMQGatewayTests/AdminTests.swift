@@ -8,7 +8,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -1,6 +1,6 @@
 import HoldfastBytes
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 /// Each request and each call of the user "eve", with the ids of the user "shop". The switches have a case for each, so

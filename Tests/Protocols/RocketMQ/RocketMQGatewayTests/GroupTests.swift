@@ -5,7 +5,7 @@ import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

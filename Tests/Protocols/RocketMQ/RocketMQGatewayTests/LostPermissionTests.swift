@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -7,7 +7,7 @@ import HoldfastPorts
 import HoldfastQueues
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

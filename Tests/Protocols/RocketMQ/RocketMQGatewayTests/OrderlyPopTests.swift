@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastCompression
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

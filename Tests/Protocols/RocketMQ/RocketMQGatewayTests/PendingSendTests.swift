@@ -9,7 +9,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -3,7 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 @testable import HoldfastRocketMQGateway

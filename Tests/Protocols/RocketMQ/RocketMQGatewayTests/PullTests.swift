@@ -5,7 +5,7 @@ import HoldfastCompression
 import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

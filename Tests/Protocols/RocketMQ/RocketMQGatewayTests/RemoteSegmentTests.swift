@@ -10,7 +10,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

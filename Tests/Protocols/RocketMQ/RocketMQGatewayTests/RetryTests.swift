@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -5,7 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 @testable import HoldfastRocketMQGateway

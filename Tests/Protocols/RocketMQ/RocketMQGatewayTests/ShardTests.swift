@@ -7,7 +7,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastQueues
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

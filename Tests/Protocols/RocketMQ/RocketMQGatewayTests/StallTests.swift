@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

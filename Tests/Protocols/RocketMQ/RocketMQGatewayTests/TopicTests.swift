@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

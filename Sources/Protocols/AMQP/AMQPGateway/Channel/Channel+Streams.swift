@@ -1,3 +1,4 @@
+import HoldfastAMQPMessages
 import HoldfastAMQPWire
 import HoldfastBroker
 import HoldfastBytes

@@ -7,7 +7,7 @@ import HoldfastLeaderProxy
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastQueueSessions
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 /// Nodes with AMQP gateways, over simulated disks, links and clocks. They run only while a test calls a method.
@@ -31,7 +31,7 @@ final class AMQPCluster {
             throw TestError("no leader was elected")
         }
         (self.nodes, self.leader) = (nodes, leader)
-        for member in nodes.members { member.serve(clientSettings, amqp: amqpSettings) }
+        for member in nodes.members { member.serve(clientSettings) { AMQPGateway($0, settings: amqpSettings) } }
         guard let amqp = leader.amqp else { throw TestError("the leader has no AMQP gateway") }
         gateway = amqp
         nodes.run(milliseconds: 50)
@@ -99,4 +99,8 @@ final class AMQPCluster {
     func setLinks(of machine: Machine, up: Bool) {
         for other in nodes.members where other !== machine { nodes.network.setLink(machine.id, other.id, up: up) }
     }
+}
+
+extension Machine {
+    var amqp: AMQPGateway? { gateway() }
 }

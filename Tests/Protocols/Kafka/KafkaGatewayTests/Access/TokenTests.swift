@@ -6,7 +6,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastOperations
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

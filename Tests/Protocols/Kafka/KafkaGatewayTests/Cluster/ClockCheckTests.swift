@@ -2,13 +2,13 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
 @testable import HoldfastNode
-@testable import HoldfastSimulator
 
 struct ClockCheckTests {
     private static let hours: Int64 = 5 * 3_600_000

@@ -3,7 +3,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastOperations
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -4,7 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

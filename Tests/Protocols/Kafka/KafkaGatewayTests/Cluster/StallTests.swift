@@ -1,6 +1,6 @@
 import HoldfastBytes
 import HoldfastKafkaWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 struct StallTests {

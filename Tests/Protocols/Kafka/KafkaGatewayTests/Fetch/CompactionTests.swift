@@ -6,7 +6,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

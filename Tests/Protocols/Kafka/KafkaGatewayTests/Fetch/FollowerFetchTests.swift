@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -3,7 +3,7 @@ import HoldfastCompression
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

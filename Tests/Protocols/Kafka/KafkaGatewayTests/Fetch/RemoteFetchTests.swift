@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -7,7 +7,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestTiers
 import Testing
 

@@ -4,7 +4,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -7,7 +7,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRaft
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

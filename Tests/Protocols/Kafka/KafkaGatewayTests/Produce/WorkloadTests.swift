@@ -4,7 +4,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -1,5 +1,5 @@
 import HoldfastKafkaWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import Testing
 
 struct ErrorCodeTests {

@@ -5,7 +5,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing

@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 /// Client with one connection. Encodes requests, decodes responses and checks their order.

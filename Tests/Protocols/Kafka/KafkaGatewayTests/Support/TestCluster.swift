@@ -4,7 +4,7 @@ import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastRaft
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 /// Nodes with Kafka gateways, over simulated disks, links and clocks. They run only while a test calls a method.
@@ -31,7 +31,7 @@ final class TestCluster {
         // A `TestClient` never connects again, and some tests let days pass.
         (gatewaySettings.firstRequestMilliseconds, gatewaySettings.idleMilliseconds) = (.max, .max)
         clients(&gatewaySettings)
-        gateways = cluster.members.map { $0.serve(gatewaySettings, kafka: kafkaSettings).kafka }
+        gateways = cluster.members.map { $0.serve(gatewaySettings) { KafkaGateway($0, settings: kafkaSettings) } }
     }
 
     /// Starts a cluster and waits for a leader that takes requests.

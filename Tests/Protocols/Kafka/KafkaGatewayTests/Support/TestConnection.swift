@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSimulatedIO
-import HoldfastSimulator
+import HoldfastTestGateways
 
 /// Client connection in memory, as the gateway sees it.
 final class TestConnection: ClientConnection {

@@ -5,7 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 import Testing
 

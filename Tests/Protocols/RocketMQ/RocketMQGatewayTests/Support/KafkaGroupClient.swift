@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 /// A Kafka client at the leader, for the group "g" and the first partition of "t".

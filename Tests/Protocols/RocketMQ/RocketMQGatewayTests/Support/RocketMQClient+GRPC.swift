@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 @testable import HoldfastRocketMQGateway

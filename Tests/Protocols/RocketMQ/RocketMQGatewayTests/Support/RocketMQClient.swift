@@ -3,7 +3,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 @testable import HoldfastRocketMQGateway

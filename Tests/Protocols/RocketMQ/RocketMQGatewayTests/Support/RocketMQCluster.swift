@@ -2,13 +2,14 @@ import HoldfastAMQPGateway
 import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastKafkaGateway
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRecords
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 @testable import HoldfastGatewayCore
@@ -40,7 +41,13 @@ final class RocketMQCluster {
             throw TestError("no leader was elected")
         }
         (self.nodes, self.leader, followers) = (nodes, leader, nodes.members.filter { $0 !== leader })
-        for member in nodes.members { member.serve(clientSettings, amqp: amqp, rocketMQ: ownSettings) }
+        for member in nodes.members {
+            member.serve(clientSettings) { hub in
+                _ = KafkaGateway(hub, settings: KafkaSettings())
+                if let amqp { _ = AMQPGateway(hub, settings: amqp) }
+                _ = RocketMQGateway(hub, settings: ownSettings)
+            }
+        }
         try createTopic("t", partitions: 2)
     }
 

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastPorts
-import HoldfastSimulator
+import HoldfastTestGateways
 
 /// Clusters as the shards 0, 1 and so on. All have the topic "t" before they hear of each other. Running one runs all.
 final class ShardRig {

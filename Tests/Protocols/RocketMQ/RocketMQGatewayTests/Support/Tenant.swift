@@ -8,7 +8,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
-import HoldfastSimulator
+import HoldfastTestGateways
 import HoldfastTestSupport
 
 /// A user with clients of all protocols. Each request has a connection of its own, which stays open.
