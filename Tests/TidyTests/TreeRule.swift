@@ -28,9 +28,14 @@ enum TreeRule {
             if isC || declares || isProgram { return nil }
             return Violation(path: folder, line: 0, rule: "placeholder", words: "declares nothing")
         }
-            + repository.files.filter { $0.stem == "Placeholder" || $0.bytes.isEmpty }.map {
+            + repository.files.filter { $0.stem == "Placeholder" || isEmpty($0) }.map {
                 $0.violation(0, "placeholder", "an empty file or one that says it is a placeholder")
             }
+    }
+
+    /// A level that adds no code or setting has an empty list of them.
+    private static func isEmpty(_ file: SourceFile) -> Bool {
+        file.bytes.isEmpty && file.targetFolder != "Tests/Formats"
     }
 
     /// Finds package dependencies.
