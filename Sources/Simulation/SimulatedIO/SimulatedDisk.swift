@@ -101,7 +101,7 @@ package final class SimulatedDisk: RewritableDisk, @unchecked Sendable {
 
     // MARK: Inspection and damage
 
-    package func contents(_ path: String) -> [UInt8]? { tree.file(path)?.current }
+    package func contents(_ path: String) -> [UInt8]? { tree.file(path)?.contents }
 
     /// Number of writes and changes of size that a file has had since its last sync.
     package func unsyncedChanges(of path: String) -> Int { tree.file(path)?.pendingCount ?? 0 }

@@ -10,8 +10,8 @@ final class SimulatedDiskFile {
         case resize(Int)
     }
 
-    private(set) var current: [UInt8] = []
-    private var durable: [UInt8] = []
+    private var current: SparseBytes
+    private var durable: SparseBytes
     /// Un-synced changes, oldest first.
     private var pending: [Change] = []
     /// Old bytes that the newest writes have overwritten, at most one sector of each. Used to simulate lost writes.
@@ -20,12 +20,13 @@ final class SimulatedDiskFile {
     /// Numbers of the unreadable blocks. A block becomes readable again when it is overwritten completely.
     private var unreadable: Set<Int> = []
 
-    init(_ contents: [UInt8] = []) {
+    init(_ contents: SparseBytes = SparseBytes([])) {
         current = contents
         durable = contents
     }
 
     var size: Int { current.count }
+    var contents: [UInt8] { current[0..<size] }
     var pendingCount: Int { pending.count }
 
     /// Copies the file; in the copy, everything is durable.
@@ -58,9 +59,7 @@ final class SimulatedDiskFile {
         guard offset < current.count else { return .empty }
         let available = min(count, current.count - offset)
         let storage = ByteStorage(capacity: available)
-        current.withUnsafeBytes { memory in
-            storage.bytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[offset..<(offset + available)]))
-        }
+        current.copy(from: offset, to: UnsafeMutableRawBufferPointer(rebasing: storage.bytes[..<available]))
         return ByteSlice(storage: storage, lower: 0, count: available)
     }
 
@@ -75,7 +74,7 @@ final class SimulatedDiskFile {
         let end = min(offset + count, (offset / Self.sectorSize + 1) * Self.sectorSize, current.count)
         guard offset < end else { return }
         if replaced.count == Self.replacedLimit { replaced.removeFirst() }
-        replaced.append((offset, Array(current[offset..<end])))
+        replaced.append((offset, current[offset..<end]))
     }
 
     func resize(_ size: Int) { change(.resize(size)) }
@@ -147,26 +146,19 @@ final class SimulatedDiskFile {
     /// still in memory. If the file has grown since the last sync, the durable version stays intact, because `change`
     /// may reach beyond its end.
     func damage(_ change: (inout [UInt8]) -> Void) {
-        change(&current)
+        current.modify(change)
         for case .write(let offset, let bytes) in pending where offset + bytes.count <= current.count {
             SimulatedDiskFile.apply(.write(offset: offset, bytes), to: &current)
         }
-        if durable.count >= current.count { change(&durable) }
+        if durable.count >= current.count { durable.modify(change) }
         // A file that has lost its end no longer owns the blocks there, so a later write gets new ones.
         unreadable = unreadable.filter { Self.block($0).lowerBound < size }
     }
 
-    private static func apply(_ change: Change, to target: inout [UInt8]) {
+    private static func apply(_ change: Change, to target: inout SparseBytes) {
         switch change {
-        case .resize(let size):
-            if size < target.count { target.removeSubrange(size...) }
-            if size > target.count { target.append(contentsOf: repeatElement(0, count: size - target.count)) }
-        case .write(let offset, let bytes):
-            let end = offset + bytes.count
-            if end > target.count { target.append(contentsOf: repeatElement(0, count: end - target.count)) }
-            target.withUnsafeMutableBytes { memory in
-                UnsafeMutableRawBufferPointer(rebasing: memory[offset..<end]).copyBytes(from: bytes)
-            }
+        case .resize(let size): target.resize(size)
+        case .write(let offset, let bytes): target.write(bytes, at: offset)
         }
     }
 }
