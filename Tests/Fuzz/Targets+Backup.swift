@@ -3,6 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
+import HoldfastSystemIO
 import HoldfastTestSupport
 
 @testable import HoldfastBackup
@@ -148,7 +149,7 @@ extension FuzzTarget {
             let document = XMLText(input)
             _ = (document.text(of: "Code"), document.hasEnd(of: "Error"))
             for object in document.elements("Contents", limit: ObjectPage.maximumCount) {
-                _ = (object.text(of: "Key"), object.text(of: "LastModified")?.utcMilliseconds)
+                _ = (object.text(of: "Key"), object.text(of: "LastModified").flatMap(CalendarTime.parse))
             }
         })
 }

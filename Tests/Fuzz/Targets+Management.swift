@@ -112,7 +112,7 @@ private final class ManagementHarness {
         configuration = try Configuration(
             SettingValues(
                 arguments: arguments + ["--management-guest-tags", "administrator"], environment: [:],
-                readFile: { _ in "" }))
+                readFile: { _ in [] }))
         loop = try EventLoop()
         let (cluster, idleLoop) = (try AMQPCluster(), try EventLoop())
         let links = PeerLinksSettings(

@@ -116,7 +116,8 @@ extension FuzzTarget {
             _ = ClusterID(text)
             _ = accepted {
                 let values = try SettingValues(
-                    arguments: ["--config", "f"], environment: [:], readFile: { _ in text })
+                    arguments: ["--config", "f"], environment: [:],
+                    readFile: { _ in text.split(separator: "\n").map(String.init) })
                 return try Configuration(values)
             }
         })

@@ -2,6 +2,7 @@
     import HoldfastBytes
     import HoldfastCOpenSSL
     import HoldfastCPosix
+    import HoldfastDigests
 
     /// Certificates for the connections of one client.
     final class ClientTLS {
@@ -50,7 +51,7 @@
                     return "client certificate: \(problem(of: certificate, "certificate"))"
                 }
                 guard SSL_CTX_check_private_key(context) == 1 else {
-                    return "\(owner): \(key) is not the key of the certificate in \(certificate)"
+                    return "\(owner): " + PEMFile.mismatch(key: key, certificate: certificate, in: context)
                 }
             }
             guard let file = settings.authorities else {
@@ -62,7 +63,9 @@
 
         private static func problem(of file: String, _ content: String) -> String {
             switch holdfast_posix_check_file(file) {
-            case 0: "\(file) contains no usable \(content) in PEM format (OpenSSL: \(openSSLReason()))"
+            case 0:
+                PEMFile.wrongKind(of: file, isKey: content == "private key").map { "\(file) \($0)" }
+                    ?? "\(file) contains no usable \(content) in PEM format (OpenSSL: \(openSSLReason()))"
             case -ENOENT: "\(file) does not exist"
             case -EISDIR: "\(file) is a directory"
             case let error: "\(file) cannot be read: \(errorText(error))"

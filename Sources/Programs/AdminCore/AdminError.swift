@@ -127,12 +127,9 @@ package func respondToErrors(_ respond: Responder, _ body: () throws(AdminError)
 extension ByteSlice {
     /// Parses the body of a request as a JSON object, and returns its members.
     package func jsonMembers() throws(AdminError) -> [(ByteString, JSONValue)] {
-        guard let text = withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
-            throw .badRequest("the body is not UTF-8")
-        }
         let document: JSONValue
         do {
-            document = try JSONValue(parsing: text)
+            document = try JSONValue(parsing: UserText(self).string)
         } catch {
             throw .badRequest("the body is \(error)")
         }

@@ -52,7 +52,12 @@ extension Command {
         let configuration: Configuration
         do throws(ConfigurationError) {
             let values = try SettingValues(arguments: words, environment: nodeEnvironment, readFile: readConfiguration)
-            configuration = try .dev(values, data: temporary, host: host, usesFreePorts: arguments.has("free-ports"))
+            let usesFreePorts = arguments.has("free-ports")
+            do throws(ConfigurationError) {
+                configuration = try .dev(values, data: temporary, host: host, usesFreePorts: usesFreePorts)
+            } catch {
+                throw values.locating(error)
+            }
         } catch {
             throw .usage(error.description)
         }

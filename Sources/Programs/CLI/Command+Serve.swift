@@ -32,7 +32,9 @@ extension Command {
             if arguments.words.isEmpty, try values.optionalText("peers") == nil {
                 advice = "\nTo try Holdfast, run 'holdfast dev' or 'docker run IMAGE dev'. That needs no settings."
             }
-            configuration = try Configuration(values)
+            do throws(ConfigurationError) { configuration = try Configuration(values) } catch {
+                throw values.locating(error)
+            }
         } catch {
             throw .usage(error.description + advice)
         }
@@ -42,9 +44,9 @@ extension Command {
         return server.run()
     }
 
-    static func readConfiguration(_ path: String) throws(ConfigurationError) -> String {
+    static func readConfiguration(_ path: String) throws(ConfigurationError) -> [String] {
         do throws(CommandError) {
-            return try TextFile.read(path)
+            return try TextFile.lines(path)
         } catch {
             throw ConfigurationError("config file \(path): \(error.reason)")
         }

@@ -22,7 +22,7 @@ extension Command {
             Flag("auto-create-topics", "true|false", "create topics on first use", default: "true"),
             Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; required for RabbitMQ clients"),
             Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
-            Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
+            Flag("amqp-vhosts", "NAME,...", "virtual hosts that RabbitMQ clients may open", default: "/"),
             Flag("rocketmq-listen", "HOST:PORT", "address for RocketMQ producers, on loopback [off]"),
             Flag("accept-cluster", "UUID", "deliver to this cluster even if the spool has used a different one"),
             NewDirectory.giveUpFlag, NewDirectory.giveUpAtomicityFlag,
@@ -89,7 +89,10 @@ extension Command {
             return settings
         }
         settings.client.amqp = try arguments.addresses("to-amqp").map(\.description)
-        settings.virtualHosts = try arguments.text("amqp-vhosts").split(separator: ";").map { ByteString(String($0)) }
+        let hosts = try arguments.text("amqp-vhosts")
+        do { settings.virtualHosts = try SettingText.names(in: hosts).map { ByteString($0) } } catch {
+            throw .usage("--amqp-vhosts: \(error)")
+        }
         if settings.virtualHosts.contains(where: { $0 == "*" || $0.count > 255 }) {
             throw .usage("--amqp-vhosts must list names of at most 255 bytes; a spool does not take '*'")
         }
@@ -120,7 +123,7 @@ extension Command {
             words.append("--\(flag)=\(try arguments.text(flag))")
         }
         do throws(ConfigurationError) {
-            return try Configuration(try SettingValues(arguments: words, environment: [:]) { _ in "" })
+            return try Configuration(try SettingValues(arguments: words, environment: [:]) { _ in [] })
         } catch {
             throw .usage(error.description)
         }

@@ -24,7 +24,7 @@ package struct AccessConfiguration: Sendable {
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         settings = try Self.settings(values)
-        firstUser = try values.firstUserText.map(FirstUser.init)
+        firstUser = try values.firstUserLines.map(FirstUser.init)
         oauth = try OAuthConfiguration(values)
         definitionsFile = try values.optionalText("definitions-file")
         var protocols: [any ProtocolConfiguration] = []
@@ -92,8 +92,8 @@ package struct AccessConfiguration: Sendable {
         var settings = AccessSettings()
         settings.isEnforced = try values.boolean("authorization")
         settings.allowsWithoutACL = try values.boolean("allow-without-acl")
-        for text in try values.optionalText("super-users")?.split(separator: ";") ?? [] {
-            guard let principal = Principal(parsing: ByteString(text.utf8)), !principal.name.isEmpty else {
+        for text in principals(in: try values.optionalText("super-users") ?? "") {
+            guard let principal = Principal(parsing: ByteString(text)), !principal.name.isEmpty else {
                 throw ConfigurationError("super-users: '\(text)' is not User:NAME")
             }
             // No deny rule could lock such a user out.
@@ -103,5 +103,18 @@ package struct AccessConfiguration: Sendable {
             settings.superUsers.insert(principal)
         }
         return settings
+    }
+
+    /// The name of a certificate contains commas and spaces, so those separate two users only before "User:".
+    private static func principals(in list: String) -> [String] {
+        list.split(separator: ";").flatMap { part in
+            var texts = [""]
+            for position in part.indices {
+                let follows = texts[texts.count - 1].last.map { $0 == "," || $0.isWhitespace } == true
+                if follows, part[position...].drop(while: { $0 == "\"" }).hasPrefix("User:") { texts.append("") }
+                texts[texts.count - 1].append(part[position])
+            }
+            return texts.map(SettingText.trimmed).map { $0.hasSuffix(",") ? String($0.dropLast()) : $0 }
+        }.map(SettingText.unquoted).filter { !$0.isEmpty }
     }
 }

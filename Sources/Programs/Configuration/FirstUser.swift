@@ -11,13 +11,14 @@ package struct FirstUser: Sendable {
     package let name: ByteString
     private let password: ByteSlice
 
-    init(_ text: String) throws(ConfigurationError) {
-        let lines = text.split(whereSeparator: \.isNewline)
-        guard lines.count == 1, let colon = lines[0].firstIndex(of: ":") else {
+    init(_ lines: [String]) throws(ConfigurationError) {
+        let lines = lines.map { ByteString($0) }.filter { !$0.trimmed.isEmpty }
+        let sides = lines.first?.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false) ?? []
+        guard lines.count == 1, sides.count == 2 else {
             throw ConfigurationError("first-user-file must have one line, NAME:PASSWORD")
         }
-        name = ByteString(lines[0][..<colon].utf8)
-        password = ByteSlice(lines[0][colon...].utf8.dropFirst())
+        name = sides[0].trimmed
+        password = ByteSlice(sides[1])
         do {
             try UserDefinition(name: name, password: .text(password), tags: nil).validate()
         } catch {

@@ -1,29 +1,40 @@
+import HoldfastBytes
 import HoldfastPorts
 import HoldfastSystemIO
 
 /// Values of all settings as text, merged from flags, environment and file. The accessors check them.
 package struct SettingValues: Sendable {
     private var values: [String: String] = [:]
-    /// Contents of `first-user-file`; nil if it is not set.
-    private(set) var firstUserText: String?
-    /// Contents of `shards-token-file`; nil if it is not set.
-    private(set) var shardTokenText: String?
+    /// File and line of each value that comes from the configuration file.
+    private var origins: [String: String] = [:]
+    /// Lines of `first-user-file`; nil if it is not set.
+    private(set) var firstUserLines: [String]?
+    /// Lines of `shards-token-file`; nil if it is not set.
+    private(set) var shardTokenLines: [String]?
 
-    /// Merges the settings. `arguments` are the words after `holdfast serve`. `readFile` loads the configuration file.
+    /// Merges the settings. `arguments` are the words after `holdfast serve`. `readFile` returns the lines of a file.
     package init(
         arguments: [String], environment: [String: String],
-        readFile: (String) throws(ConfigurationError) -> String
+        readFile: (String) throws(ConfigurationError) -> [String]
     ) throws(ConfigurationError) {
         var flags: [String: String] = [:]
         try Self.parse(arguments, into: &flags)
         let fromEnvironment = try Self.parse(environment)
         if let file = flags.removeValue(forKey: "config") ?? fromEnvironment["config"] {
-            values = try Self.parse(file: file, text: try readFile(file))
+            try read(file: file, lines: try readFile(file))
         }
-        for (name, value) in fromEnvironment where name != "config" { values[name] = value }
-        for (name, value) in flags { values[name] = value }
-        if let path = try optionalText("first-user-file") { firstUserText = try readFile(path) }
-        if let path = try optionalText("shards-token-file") { shardTokenText = try readFile(path) }
+        for (name, value) in fromEnvironment.merging(flags, uniquingKeysWith: { $1 }) where name != "config" {
+            values[name] = SettingText.unquoted(value)
+            origins[name] = nil
+        }
+        if let path = try optionalText("first-user-file") { firstUserLines = try readFile(path) }
+        if let path = try optionalText("shards-token-file") { shardTokenLines = try readFile(path) }
+    }
+
+    /// Adds the file and the line to an error that begins with the name of a setting.
+    package func locating(_ error: ConfigurationError) -> ConfigurationError {
+        let name = error.description.drop { $0 == "-" }.prefix { $0 != " " && $0 != ":" }
+        return origins[String(name)].map { ConfigurationError("\($0): \(error)") } ?? error
     }
 
     package init(_ values: [String: String]) { self.values = values }
@@ -88,39 +99,30 @@ package struct SettingValues: Sendable {
         return result
     }
 
-    private static func parse(file: String, text: String) throws(ConfigurationError) -> [String: String] {
-        // `String` would take seconds to compare a long run of accents.
-        guard text.utf8.split(whereSeparator: { $0 < 0x80 }).allSatisfy({ $0.count <= 1_024 }) else {
-            throw ConfigurationError("\(file): more than 1,024 consecutive bytes are not ASCII")
+    private mutating func read(file: String, lines: [String]) throws(ConfigurationError) {
+        for (number, line) in lines.enumerated() where !SettingText.isBlank(line) {
+            let origin = "\(file):\(number + 1)"
+            // `String` would take seconds to compare a long run of accents.
+            guard line.utf8.split(whereSeparator: { $0 < 0x80 }).allSatisfy({ $0.count <= 1_024 }) else {
+                throw ConfigurationError("\(origin): more than 1,024 consecutive bytes are not ASCII")
+            }
+            guard let (name, rest) = SettingText.sides(of: line) else {
+                throw ConfigurationError("\(origin): expected 'name = value'")
+            }
+            guard Self.isKnown(name), name != "config" else {
+                throw ConfigurationError("\(origin): unknown setting '\(name)'")
+            }
+            guard origins.updateValue(origin, forKey: name) == nil else {
+                throw ConfigurationError("\(origin): '\(name)' is given twice")
+            }
+            do { values[name] = try SettingText.value(in: rest) } catch {
+                throw ConfigurationError("\(origin): \(name): \(error)")
+            }
         }
-        var result: [String: String] = [:]
-        for (number, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-            let content = trimmed(line.prefix { $0 != "#" })
-            if content.isEmpty { continue }
-            guard let equals = content.firstIndex(of: "=") else {
-                throw ConfigurationError("\(file):\(number + 1): expected 'name = value'")
-            }
-            let name = trimmed(content[..<equals])
-            guard isKnown(name), name != "config" else {
-                throw ConfigurationError("\(file):\(number + 1): unknown setting '\(name)'")
-            }
-            guard result[name] == nil else {
-                throw ConfigurationError("\(file):\(number + 1): '\(name)' is given twice")
-            }
-            result[name] = trimmed(content[content.index(after: equals)...])
-        }
-        return result
     }
 
     private static func isKnown(_ name: String) -> Bool {
         name == "config" || Setting.all.contains { $0.name == name }
-    }
-
-    private static func trimmed(_ text: some StringProtocol) -> String {
-        var content = text[...]
-        while let first = content.first, first.isWhitespace { content.removeFirst() }
-        while let last = content.last, last.isWhitespace { content.removeLast() }
-        return String(content)
     }
 
     private func value(_ name: String) -> String? {
@@ -146,8 +148,8 @@ package struct SettingValues: Sendable {
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(ConfigurationError) -> Int {
         let value = try text(name)
         guard let number = Int(value) ?? Quantity(of: name)?.parse(value), range.contains(number) else {
-            throw ConfigurationError(
-                "\(name) '\(value)' is not a number from \(range.lowerBound) to \(range.upperBound)")
+            let allowed = "from \(range.lowerBound) to \(range.upperBound)" + (Quantity(of: name)?.advice ?? "")
+            throw ConfigurationError("\(name) '\(value)' is not a number \(allowed)")
         }
         return number
     }
@@ -165,10 +167,18 @@ package struct SettingValues: Sendable {
     }
 
     package func boolean(_ name: String) throws(ConfigurationError) -> Bool {
-        switch try text(name) {
-        case "true": return true
-        case "false": return false
-        case let other: throw ConfigurationError("\(name) '\(other)' is neither true nor false")
+        let value = try text(name)
+        guard let result = Bool(value.lowercased()) else {
+            throw ConfigurationError("\(name) '\(value)' is neither true nor false")
+        }
+        return result
+    }
+
+    /// A list of names that may contain spaces.
+    func names(_ name: String) throws(ConfigurationError) -> [ByteString] {
+        let list = try text(name)
+        do { return try SettingText.names(in: list).map { ByteString($0) } } catch {
+            throw ConfigurationError("\(name): \(error)")
         }
     }
 
@@ -195,10 +205,10 @@ package struct SettingValues: Sendable {
         _ text: String, setting name: String
     ) throws(ConfigurationError) -> [NodeID: Address] {
         var result: [NodeID: Address] = [:]
-        for part in text.split(separator: ",") {
+        let compact = text.split(separator: "=", omittingEmptySubsequences: false).map { SettingText.trimmed("\($0)") }
+        for part in SettingText.words(in: compact.joined(separator: "=")) {
             let sides = part.split(separator: "=", maxSplits: 1)
-            guard sides.count == 2, let number = UInt32(trimmed(sides[0])), number > 0,
-                let address = Address(trimmed(sides[1]))
+            guard sides.count == 2, let number = UInt32(sides[0]), number > 0, let address = Address(String(sides[1]))
             else { throw ConfigurationError("\(name): '\(part)' is not N=HOST:PORT") }
             guard address.isReachable else {
                 throw ConfigurationError("\(name): no node can connect to \(address), the address of node \(number)")

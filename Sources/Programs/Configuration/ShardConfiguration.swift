@@ -50,7 +50,7 @@ struct ShardConfiguration: Sendable {
         settings = ShardSettings(own: own, others: others)
         guard settings.all.contains(0) else { throw ConfigurationError("shards must list shard 0") }
         authorityFile = try values.optionalText("shards-ca-file")
-        tokens = try Self.tokens(in: values.shardTokenText ?? "")
+        tokens = try Self.tokens(in: values.shardTokenLines ?? [])
     }
 
     /// Splits a text of the form N=REST; nil unless N is the number of a shard.
@@ -78,11 +78,11 @@ struct ShardConfiguration: Sendable {
     }
 
     /// The errors never show a line, because it may hold a secret.
-    private static func tokens(in text: String) throws(ConfigurationError) -> [Int: AdminToken] {
+    private static func tokens(in lines: [String]) throws(ConfigurationError) -> [Int: AdminToken] {
         var tokens: [Int: AdminToken] = [:]
-        let lines = ByteString(text).split(separator: "\n", omittingEmptySubsequences: false).map(\.trimmed)
-        for (number, line) in lines.enumerated() where !line.isEmpty && !line.hasPrefix("#") {
-            guard let (shard, rest) = numbered(line), rest.hasPrefix("\(AdminToken.Scope.shard.rawValue)-"),
+        for (number, line) in lines.enumerated() where !SettingText.isBlank(line) {
+            guard let (shard, rest) = numbered(ByteString(line).trimmed),
+                rest.hasPrefix("\(AdminToken.Scope.shard.rawValue)-"),
                 let token = AdminToken(rest.description), tokens.updateValue(token, forKey: shard) == nil
             else {
                 throw ConfigurationError(

@@ -151,7 +151,10 @@ private struct KeyFile: Sendable {
     /// Parses a fetched set, and saves it if it is good.
     mutating func accept(_ document: ByteSlice, time: Int64) -> Result<FetchedKeys, TokenError> {
         Result { () throws(TokenError) in try KeySet(document) }.map { keys in
-            if saved?.document != document { logger.audit("OAuth keys loaded", ["keys": keys.count]) }
+            if saved?.document != document {
+                logger.audit("OAuth keys loaded", ["keys": keys.count])
+                for reason in keys.omissions { logger.audit("OAuth key left out", ["reason": reason]) }
+            }
             save(SavedKeySet(origin: origin, time: time, document: document))
             return FetchedKeys(keys, time: time)
         }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Settings that protect the peer port and the admin port.
@@ -21,7 +22,7 @@ package struct TrustConfiguration: Sendable {
         let shared = try values.boolean("admin-tls") ? AccessConfiguration.tlsFiles(values) : nil
         adminFiles = shared.map { TLSFiles(certificate: $0.certificate, key: $0.key, clientAuthorities: nil) }
         let hosts = try values.optionalText("admin-hosts") ?? ""
-        adminHosts = hosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
+        adminHosts = SettingText.words(in: hosts)
         for name in adminHosts where !name.allSatisfy({ $0.isLetter || $0.isNumber || "-._".contains($0) }) {
             throw ConfigurationError("admin-hosts: '\(name)' is not a host name; give full names without a port")
         }

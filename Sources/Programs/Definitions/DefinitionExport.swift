@@ -30,9 +30,15 @@ extension AdminHandler {
 private struct DefinitionWriter {
     private static let maximumBytes = 48 << 20
 
-    private var text = "{\"product_name\":\"Holdfast\""
+    private var text: String
     private var isInList = false
     private var hasRows = false
+
+    /// `host` is the only virtual host of the export; nil if it has all.
+    init(host: ByteString?) {
+        let name = host.map { ",\"original_vhost_name\":\($0.plain.jsonValue.encoded)" } ?? ""
+        text = "{\"product_name\":\"Holdfast\"" + name
+    }
 
     var response: HTTPResponse { .json(text + "]}\n") }
 
@@ -94,7 +100,7 @@ extension Broker {
     fileprivate func export(_ only: ByteString?, cluster: String) throws(AdminError) -> HTTPResponse {
         let hosts = virtualHosts.all.filter { !$0.isDeleting && $0.name == only ?? $0.name }
         let place = { (host: ByteString) -> Document in only == nil ? ["vhost": host.plain] : [:] }
-        var writer = DefinitionWriter()
+        var writer = DefinitionWriter(host: only)
         if only == nil { try exportAccess(hosts, cluster: cluster, &writer) }
         writer.begin("parameters")
         writer.begin("policies")

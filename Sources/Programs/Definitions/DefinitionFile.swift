@@ -47,6 +47,8 @@ package struct DefinitionFile: Sendable {
     private var policies: [ByteString: [Policy]] = [:]
 
     init(_ members: [(ByteString, JSONValue)], _ options: ImportOptions) throws(AdminError) {
+        var options = options
+        if options.host == nil { options.host = try Self.exportedHost(of: .object(members)) }
         self.options = options
         let others: [ByteString] = ["parameters", "global_parameters", "topic_permissions"]
         guard members.contains(where: { Section(named: $0.0) != nil || others.contains($0.0) }) else {
@@ -77,6 +79,23 @@ package struct DefinitionFile: Sendable {
             }
         }
         items.reverse()
+    }
+
+    /// The virtual host that the definitions are an export of; nil unless they are an export of only one.
+    private static func exportedHost(of definitions: JSONValue) throws(AdminError) -> ByteString? {
+        if definitions["original_vhost_name"] != nil {
+            return try DefinitionFields(definitions).name("original_vhost_name")
+        }
+        let isExport = ["rabbit_version", "rabbitmq_version", "product_name"].contains { definitions[$0] != nil }
+        let entries = [Section.policies, .exchanges, .queues, .bindings].flatMap {
+            definitions[$0.rawValue]?.elements ?? []
+        }
+        if isExport, definitions["vhosts"] == nil, !entries.isEmpty, entries.allSatisfy({ $0["vhost"] == nil }) {
+            throw .badRequest(
+                "these definitions are the export of one virtual host, but do not name it; give --vhost NAME, or post "
+                    + "them to /api/definitions/NAME")
+        }
+        return nil
     }
 
     /// Whether an entry of a section that Holdfast lacks limits somebody, or moves messages. Unknown ones may.

@@ -102,6 +102,12 @@ package final class ManagementAPI: AdminHandler {
         }
         call.http?.reply.readBody(limit: bodyLimit(of: call)) { [self] body in
             call.body = body
+            if call.segments[0] == "definitions", let request = call.http?.request, request.isForm {
+                guard let file = request.formField("file", in: body) else {
+                    return call.fail(.badRequest("the form has no field 'file'"))
+                }
+                call.body = file
+            }
             if call.route.target == .local { proceed(true) } else { catchUp(proceed) }
         }
     }

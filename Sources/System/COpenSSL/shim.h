@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -5,6 +6,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
+#include <unistd.h>
 
 // Functions for macros of OpenSSL, which Swift cannot call.
 
@@ -35,4 +37,13 @@ static inline int holdfast_tls_expect_host(SSL *session, const char *host) {
     if (X509_VERIFY_PARAM_set1_ip_asc(rules, host) == 1) return 1;
     X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     return SSL_set_tlsext_host_name(session, host) == 1 && X509_VERIFY_PARAM_set1_host(rules, host, 0) == 1;
+}
+
+// Reads the start of a file, and returns its length; 0 on an error, and for a pipe, which could block.
+static inline int holdfast_tls_read_start(const char *path, unsigned char *bytes, int capacity) {
+    int descriptor = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (descriptor < 0) return 0;
+    ssize_t length = pread(descriptor, bytes, (size_t)capacity, 0);
+    close(descriptor);
+    return length > 0 ? (int)length : 0;
 }

@@ -134,6 +134,10 @@ uint64_t holdfast_monotonic_nanoseconds(void) {
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
+const char *holdfast_parse_time(const char *text, const char *format, void *parts) {
+    return strptime(text, format, parts);
+}
+
 int64_t holdfast_wall_milliseconds(void) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);

@@ -3,8 +3,8 @@ package enum Quantity: Sendable {
     case bytes, milliseconds, seconds, minutes, hours
 
     private static let sizes: [Substring: Int] = [
-        "B": 1, "kB": 1_000, "KB": 1_000, "MB": 1_000_000, "GB": 1_000_000_000, "TB": 1_000_000_000_000,
-        "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
+        "b": 1, "k": 1_000, "m": 1_000_000, "g": 1_000_000_000, "t": 1_000_000_000_000,
+        "ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
     ]
     private static let times: [Substring: Int] = [
         "ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000,
@@ -38,16 +38,22 @@ package enum Quantity: Sendable {
         var total = 0.0
         repeat {
             let digits = rest.prefix { "0123456789.".contains($0) }
-            let unit = rest.dropFirst(digits.count).prefix(while: \.isLetter)
-            guard let number = Double(digits), let factor = (self == .bytes ? Self.sizes : Self.times)[unit] else {
-                return nil
-            }
+            rest = rest.dropFirst(digits.count).drop(while: \.isWhitespace)
+            let unit = rest.prefix(while: \.isLetter)
+            guard let number = Double(digits), let factor = factor(of: unit) else { return nil }
             total += number * Double(factor)
-            rest = rest.dropFirst(digits.count + unit.count)
+            rest = rest.dropFirst(unit.count).drop(while: \.isWhitespace)
         } while !rest.isEmpty
         let own: [Quantity: Substring] = [.seconds: "s", .minutes: "m", .hours: "h"]
         // A tiny value must not become 0, which often has a special meaning.
         if total > 0, total < 1 { return nil }
         return Int(exactly: total.rounded() / Double(own[self].flatMap { Self.times[$0] } ?? 1))
+    }
+
+    /// Sizes follow Kubernetes, in any letter case and with an optional B. Times keep their case: M may be a month.
+    private func factor(of unit: Substring) -> Int? {
+        guard self == .bytes else { return Self.times[unit] }
+        let name = unit.lowercased()
+        return Self.sizes[name.hasSuffix("b") && !name.hasPrefix("b") ? name.dropLast() : name[...]]
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastClient
 import HoldfastConfiguration
 import HoldfastSystemIO
@@ -24,8 +25,9 @@ struct ClusterChoiceTests {
     private func choice(
         _ words: String..., environment: [String: String] = [:], file: String = Self.contexts
     ) throws -> ClusterSelection {
-        try ClusterSelection(try Arguments(words, for: .status), environment: environment) {
-            () throws(CommandError) in try ContextFile(parsing: file, path: "contexts")
+        let lines = try UserText(file).lines
+        return try ClusterSelection(try Arguments(words, for: .status), environment: environment) {
+            () throws(CommandError) in try ContextFile(lines: lines, path: "contexts")
         }
     }
 
@@ -136,8 +138,8 @@ struct ClusterChoiceTests {
     // MARK: The file
 
     @Test func aWrittenFileIsReadAsTheSameContexts() throws {
-        let file = try ContextFile(parsing: Self.contexts, path: "contexts")
-        let again = try ContextFile(parsing: file.text, path: "contexts")
+        let file = try ContextFile(lines: UserText(Self.contexts).lines, path: "contexts")
+        let again = try ContextFile(lines: UserText(file.text).lines, path: "contexts")
         #expect(again.contexts == file.contexts && again.chosen == "production" && again.text == file.text)
         #expect(file.all.map(\.name) == ["local", "production", "test"])
     }
@@ -152,13 +154,15 @@ struct ClusterChoiceTests {
         ("use = local\nuse = local", "line 2: only one 'use = NAME' is allowed"),
     ])
     func errorsNameTheLineAndTheProblem(_ text: String, _ expected: String) {
-        let error = #expect(throws: CommandError.self) { try ContextFile(parsing: text, path: "contexts") }
+        let error = #expect(throws: CommandError.self) {
+            try ContextFile(lines: UserText(text).lines, path: "contexts")
+        }
         let reason = error?.reason ?? ""
         #expect(reason.hasPrefix("contexts") && reason.contains(expected), "\(reason)")
     }
 
     @Test func contextsAreAddedChosenAndRemoved() throws {
-        var file = try ContextFile(parsing: Self.contexts, path: "contexts")
+        var file = try ContextFile(lines: UserText(Self.contexts).lines, path: "contexts")
         #expect(throws: CommandError.self) { try file.add(Context(name: "test", values: [:])) }
         #expect(throws: CommandError.self) { try file.choose("gone") }
         #expect(throws: CommandError.self) { try file.remove("local") }

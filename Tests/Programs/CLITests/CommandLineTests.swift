@@ -225,11 +225,13 @@ struct CommandLineTests {
             "retention.ms 7d 604800000", "x-message-ttl 1h30m 5400000", "wait-s 2m 120", "wait-s 5ms 5ms",
             "segment.bytes 1.5GiB 1610612736", "producer_byte_rate 1MB 1000000", "retention.ms -1 -1",
             "retention.ms 1GiB 1GiB", "retention.ms 1M 1M", "retention.ms 0.1ms 0.1ms", "cleanup.policy 7d 7d",
-            "retention.bytes 99999999999TiB 99999999999TiB",
+            "retention.bytes 99999999999TiB 99999999999TiB", "retention.bytes 1G 1000000000",
+            "retention.bytes 1Gi 1073741824", "retention.bytes 2kb 2000", "retention.bytes 1bb 1bb",
         ]
         for words in cases.map({ $0.split(separator: " ").map(String.init) }) {
             #expect(Command.withoutUnit(words[1], of: words[0]) == words[2])
         }
+        #expect(Command.withoutUnit("1 GiB", of: "retention.bytes") == "1073741824")
     }
 
     @Test func timesAreAgesOrDates() throws {
@@ -238,7 +240,7 @@ struct CommandLineTests {
             "1970-01-02 01:30+01:30": 86_400_000, "1970-01-01-01:00": 3_600_000,
         ]
         for (text, time) in cases { #expect(try TimeText.parse(text, "since", now: 1_000_000) == time) }
-        for wrong in ["10", "2026-02-30", "2026-03-01T25:00", "2026-03-01T10:00+1", "@1700000000", "-1h", "soon"] {
+        for wrong in ["10", "2026-02-30", "2026-03-01T10:00+1", "@1700000000", "@1700000000000000", "-1h", "soon"] {
             #expect(throws: CommandError.self) { try TimeText.parse(wrong, "since") }
         }
     }

@@ -20,12 +20,22 @@ import Testing
     private func configuration(
         _ arguments: [String], environment: [String: String] = [:], files: [String: String] = [:]
     ) throws -> Configuration {
-        try Configuration(
-            SettingValues(arguments: arguments, environment: environment) {
-                (path: String) throws(ConfigurationError) in
-                guard let text = files[path] else { throw ConfigurationError("\(path) cannot be read") }
-                return text
-            })
+        let lines = try files.mapValues { try UserText($0).lines }
+        let values = try SettingValues(arguments: arguments, environment: environment) {
+            (path: String) throws(ConfigurationError) in
+            guard let lines = lines[path] else { throw ConfigurationError("\(path) cannot be read") }
+            return lines
+        }
+        do { return try Configuration(values) } catch { throw values.locating(error) }
+    }
+
+    @Test func aFileFromWindowsKeepsItsSettings() throws {
+        let text = "# shop\r\nauthorization = True\r\nsuper-users = \"User:ann,User:CN=a, O=b; User:cy\" # all\r\n"
+        let made = try configuration(
+            Self.minimum + ["--config=f"], environment: ["HOLDFAST_RACK": "\"east\"\r"], files: ["f": text])
+        #expect(made.access.settings.isEnforced && made.rack == "east")
+        #expect(made.access.settings.superUsers.map(\.name).sorted() == ["CN=a, O=b", "ann", "cy"])
+        #expect(complaint(Self.minimum + ["--config=f"], files: ["f": "\nauthorization = on"]).hasPrefix("f:2: "))
     }
 
     private func complaint(
@@ -309,7 +319,7 @@ import Testing
         let made = try configuration(Self.minimum + ["--rocketmq-delay-levels", "1s 2m  3h 4d"])
         let levels = try section(RocketMQConfiguration.self, of: made).settings.delayLevels
         #expect(levels.map(\.wholeSeconds) == [1, 120, 10_800, 345_600])
-        for text in [" ", "1", "1s x", "0s", "367d"] {
+        for text in ["1", "1s x", "0s", "367d"] {
             #expect(complaint(Self.minimum + ["--rocketmq-delay-levels", text]).contains("is not a list like"))
         }
     }

@@ -15,7 +15,7 @@ struct RocketMQAddressTests {
     /// The address in routes and the host in messages, or the complaint.
     private func outcome(_ settings: String) throws -> String {
         let words = "data=d node-id=1 peers=1=a:1 tls-certificate=c tls-key=k \(settings)".split(separator: " ")
-        let common = try Configuration(SettingValues(arguments: words.map { "--\($0)" }, environment: [:]) { _ in "" })
+        let common = try Configuration(SettingValues(arguments: words.map { "--\($0)" }, environment: [:]) { _ in [] })
         var own = try #require(common.access.protocols.compactMap { $0 as? RocketMQConfiguration }.first)
         do { try own.resolveHosts(by: Self.resolve) } catch { return error.description }
         var node = common.nodeSettings

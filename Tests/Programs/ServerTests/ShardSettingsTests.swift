@@ -12,7 +12,8 @@ import Testing
 @Suite struct ShardSettingsTests {
     private func configuration(_ arguments: [String], tokens: String = "") throws -> Configuration {
         let minimum = ["--data=d", "--node-id=1", "--peers=1=127.0.0.1:7001"]
-        let values = try SettingValues(arguments: minimum + arguments, environment: [:]) { _ in tokens }
+        let lines = try UserText(tokens).lines
+        let values = try SettingValues(arguments: minimum + arguments, environment: [:]) { _ in lines }
         return try Configuration(values)
     }
 

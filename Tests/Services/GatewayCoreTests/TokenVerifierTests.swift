@@ -172,7 +172,11 @@ struct TokenVerifierTests {
         ]
         #expect(try KeySet(SigningKey.set(ofTexts: unsuitable + [curve.jwk()])).count == 1)
         // Such a set withdraws all earlier keys, whereas an empty one counts as an outage.
-        #expect(try KeySet(SigningKey.set(ofTexts: unsuitable)).count == 0)
+        let none = try KeySet(SigningKey.set(ofTexts: unsuitable))
+        #expect(none.count == 0 && none.omissions.count == unsuitable.count)
+        #expect(none.omissions[0] == "key 'weak': it is too weak, or not valid")
+        let padded = rsa.jwk().replacing(#""AQAB""#, with: #""AAEAAQ==""#)
+        #expect(try KeySet(SigningKey.set(ofTexts: [padded])).count == 1)
         #expect(throws: TokenError.self) { try KeySet(SigningKey.set(ofTexts: [])) }
     }
 

@@ -125,21 +125,6 @@ import Testing
         #expect(logger.lostLines == lost)
     }
 
-    @Test(.slow) func timestampsAgreeWithTheLibrary() {
-        var generator = SplitMix64(seed: 51)
-        for _ in 0..<20_000 {
-            let milliseconds = Int64.random(in: -2_000_000_000_000...8_000_000_000_000, using: &generator)
-            var seconds = time_t(milliseconds >= 0 ? milliseconds / 1000 : (milliseconds - 999) / 1000)
-            var fields = tm()
-            gmtime_r(&seconds, &fields)
-            var text = [CChar](repeating: 0, count: 40)
-            strftime(&text, text.count, "%Y-%m-%dT%H:%M:%S", &fields)
-            let whole = String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            let fraction = String(Int(milliseconds - Int64(seconds) * 1000) + 1000).dropFirst()
-            #expect(LineLogger.timestamp(milliseconds) == "\(whole).\(fraction)Z")
-        }
-    }
-
     @Test func levelsHaveNames() {
         #expect(LogLevel(named: "warn") == .warning)
         #expect(LogLevel(named: "Warning") == .warning)

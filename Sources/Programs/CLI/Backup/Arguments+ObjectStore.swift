@@ -24,7 +24,7 @@ extension Arguments {
         do throws(ConfigurationError) {
             // The secrets that the file refers to are not needed, and may be on another machine.
             let values = try SettingValues(arguments: words, environment: [:]) { path throws(ConfigurationError) in
-                path == file ? try Command.readConfiguration(path) : ""
+                path == file ? try Command.readConfiguration(path) : []
             }
             return try read(values)
         } catch {

@@ -6,6 +6,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastObjectStorage
 import HoldfastPorts
+import HoldfastSystemIO
 
 extension BlockingObjectStore: BlockingStore {
     package func startDownload(_ name: String, count: Int) -> Download {
@@ -65,7 +66,7 @@ struct BackupSource {
         try Command.namingErrors(with: location) {
             let reader = try backups.reader(branch: branch, copies: copies)
             if let meter { reader.limitCopies(by: meter) }
-            reader.timeText = TimeText.iso
+            reader.timeText = CalendarTime.iso
             let point = try watching(reader) { try RestorePoint(target, from: reader) }
             if let shortfall = point.shortfall { Console.error("warning: \(shortfall)") }
             return (point, reader)
@@ -93,5 +94,5 @@ struct BackupSource {
 
 extension RestorePoint {
     /// Entry and time of the point, for the operator.
-    var text: String { "entry \(last.index) of \(TimeText.iso(image.state.clock))" }
+    var text: String { "entry \(last.index) of \(CalendarTime.iso(image.state.clock))" }
 }

@@ -35,7 +35,7 @@ extension Command {
             let firstMs = source.backups.firstWrittenMs(of: listing.timeline)
             var text =
                 "timeline \(listing.timeline.text): \(listing.count.grouped) objects, \(size), "
-                + "written from \(TimeText.iso(firstMs)) to \(TimeText.iso(listing.modifiedMs))\n"
+                + "written from \(CalendarTime.iso(firstMs)) to \(CalendarTime.iso(listing.modifiedMs))\n"
             var branches: [JSONValue] = []
             if listing.hasOnlyClaims {
                 text += "a restore's claim on remote segments; prune it once its cluster has run\n"
@@ -92,7 +92,7 @@ extension Command {
         let source = try BackupSource(try arguments.text("from"), arguments, needsTimeline: false)
         let listing = (source.backups.timelines + source.backups.remnants)[0]
         let timeline = "timeline \(listing.timeline.text)"
-        let written = "was last written \(TimeText.iso(listing.modifiedMs))"
+        let written = "was last written \(CalendarTime.iso(listing.modifiedMs))"
         let isOld = listing.modifiedMs < SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds
         guard isOld || arguments.has("replaced") else {
             throw .failed(
@@ -143,7 +143,7 @@ extension Command {
     static func restorableRanges(of catalog: BackupCatalog) -> String {
         var lines = catalog.ranges.map {
             "restorable: entries \($0.entries.lowerBound) to \($0.entries.upperBound), "
-                + "from \(TimeText.iso($0.firstMs)) to \(TimeText.iso($0.lastMs))"
+                + "from \(CalendarTime.iso($0.firstMs)) to \(CalendarTime.iso($0.lastMs))"
         }
         if lines.isEmpty { lines = ["restorable: nothing"] }
         lines += catalog.holes.map {
@@ -203,7 +203,9 @@ extension Command {
         let rows = removals.map { removal in
             let change = Self.change(of: removal)
             let before = max(removal.entry, 1) - 1
-            return [TimeText.iso(removal.timeMs), "\(removal.entry)", change, removal.name.description, "\(before)"]
+            return [
+                CalendarTime.iso(removal.timeMs), "\(removal.entry)", change, removal.name.description, "\(before)",
+            ]
         }
         return TextTable(rows: [["TIME", "ENTRY", "CHANGE", "NAME", "UNTIL-ENTRY"]] + rows).text
     }

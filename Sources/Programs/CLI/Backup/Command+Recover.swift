@@ -158,7 +158,7 @@ extension Command {
         guard let (timeline, last, timeMs) = newest else {
             return Console.error("warning: \(location) has no restorable backup of this cluster")
         }
-        let backup = "The backup in \(location) ends at entry \(last.index) of \(TimeText.iso(timeMs))"
+        let backup = "The backup in \(location) ends at entry \(last.index) of \(CalendarTime.iso(timeMs))"
         let restore = "'holdfast restore' with --from \(location) --timeline \(timeline.text)"
         guard (last.term, last.index) > (survivor.lastTerm, survivor.image.last) else {
             let verdict = last.index == survivor.image.last ? "ends at the same entry" : "is newer"
@@ -230,7 +230,7 @@ extension Command {
         return """
 
             \(TextTable(rows: rows).text)
-            The last change on this node is from \(TimeText.iso(state.clock)).
+            The last change on this node is from \(CalendarTime.iso(state.clock)).
             Later changes may be lost, too: new topics, group offsets, users, ACLs and settings.
 
             """

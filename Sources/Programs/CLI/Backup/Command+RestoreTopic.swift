@@ -102,7 +102,7 @@ extension Command {
         try Output.printAll(text)
         if let removal {
             Console.error(
-                "note: this point is after entry \(removal.entry) of \(TimeText.iso(removal.timeMs)) "
+                "note: this point is after entry \(removal.entry) of \(CalendarTime.iso(removal.timeMs)) "
                     + "(\(change(of: removal))). To get back what that entry removed, restore with "
                     + "--until-entry \(max(removal.entry, 1) - 1) and a new name in --as")
         }

@@ -97,7 +97,7 @@ struct NewDirectory {
             let names = topics.isEmpty ? "none" : topics.map(\.description).joined(separator: ", ")
             Console.error(
                 "warning: the new cluster will abort the open transaction '\(open.name.description.printable)', and "
-                    + "fence its producer (started \(TimeText.iso(open.startedAt)); topics: \(names.printable))")
+                    + "fence its producer (started \(CalendarTime.iso(open.startedAt)); topics: \(names.printable))")
         }
     }
 

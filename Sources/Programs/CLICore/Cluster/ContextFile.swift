@@ -1,6 +1,7 @@
 import Glibc
+import HoldfastBytes
 
-/// The file with the user's contexts. A line that begins with `#` is a comment. Example:
+/// The file with the user's contexts. It has the syntax of `SettingText`. Example:
 ///
 ///     use = production
 ///
@@ -58,9 +59,9 @@ package struct ContextFile {
 
     // MARK: Text
 
-    init(parsing text: String, path: String) throws(CommandError) {
+    init(lines: [String], path: String) throws(CommandError) {
         self.path = path
-        for (position, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
+        for (position, line) in lines.enumerated() where !SettingText.isBlank(line) {
             do throws(CommandError) {
                 try read(line)
             } catch {
@@ -72,24 +73,24 @@ package struct ContextFile {
         }
     }
 
-    private mutating func read(_ line: Substring) throws(CommandError) {
-        let content = Self.trimmed(line)
-        if content.isEmpty || content.hasPrefix("#") { return }
+    private mutating func read(_ line: String) throws(CommandError) {
+        let content = SettingText.trimmed(line)
         if content.hasPrefix("[") {
-            let name = content.dropFirst().dropLast()
-            guard content.hasSuffix("]"), Context.isName(name) else { throw .failed("'\(content)' is not [NAME]") }
+            let head = try Self.value(in: content)
+            let name = head.dropFirst().dropLast()
+            guard head.hasSuffix("]"), Context.isName(name) else { throw .failed("'\(content)' is not [NAME]") }
             return try add(Context(name: String(name), values: [:]))
         }
-        let sides = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        guard sides.count == 2 else { throw .failed("'\(content)' is neither [NAME] nor 'setting = value'") }
-        let name = String(Self.trimmed(sides[0]))
-        // Remove only the space after "=" from a password: it may end with a space.
-        let value = name == "password" ? sides[1].dropFirst(sides[1].hasPrefix(" ") ? 1 : 0) : Self.trimmed(sides[1])
+        guard let (name, rest) = SettingText.sides(of: line) else {
+            throw .failed("'\(content)' is neither [NAME] nor 'setting = value'")
+        }
+        // A password is the rest of its line after one space: it may have quotes, '#' and spaces.
+        let value = name == "password" ? String(rest.dropFirst(rest.hasPrefix(" ") ? 1 : 0)) : try Self.value(in: rest)
         if contexts.isEmpty {
             guard name == "use", chosen == nil else {
                 throw .failed("only one 'use = NAME' is allowed before the first [NAME]")
             }
-            chosen = String(value)
+            chosen = value
             return
         }
         guard Context.settings.contains(name) else {
@@ -98,13 +99,11 @@ package struct ContextFile {
         }
         let last = contexts.count - 1
         guard contexts[last].values[name] == nil else { throw .failed("'\(name)' is given twice") }
-        contexts[last].values[name] = String(value)
+        contexts[last].values[name] = value
     }
 
-    private static func trimmed(_ text: Substring) -> Substring {
-        var content = text.drop(while: \.isWhitespace)
-        while content.last?.isWhitespace == true { content.removeLast() }
-        return content
+    private static func value(in rest: String) throws(CommandError) -> String {
+        do { return try SettingText.value(in: rest) } catch { throw .failed(error.description) }
     }
 
     var text: String {
@@ -112,7 +111,8 @@ package struct ContextFile {
         for context in contexts {
             text += (text.isEmpty ? "" : "\n") + "[\(context.name)]\n"
             for name in Context.settings {
-                if let value = context.values[name] { text += "\(name) = \(value)\n" }
+                guard let value = context.values[name] else { continue }
+                text += "\(name) = \(name == "password" ? value : SettingText.written(value))\n"
             }
         }
         return text
@@ -146,13 +146,13 @@ extension ContextFile {
             if errno == ENOENT || errno == ENOTDIR { return ContextFile(path: path) }
             throw .failed("\(path): \(String(cString: strerror(errno)))")
         }
-        let text: String
+        let lines: [String]
         do throws(CommandError) {
-            text = try TextFile.read(path)
+            lines = try TextFile.lines(path)
         } catch {
             throw .failed("\(path): \(error.reason)")
         }
-        let file = try ContextFile(parsing: text, path: path)
+        let file = try ContextFile(lines: lines, path: path)
         if details.st_mode & 0o077 != 0, file.contexts.contains(where: { $0.values["password"] != nil }) {
             throw .failed("\(path) has a password that others can read; run: chmod 600 \(path)")
         }

@@ -13,7 +13,7 @@ package enum KeyFile {
 
     static func readToken(_ path: String) throws(CommandError) -> AdminToken {
         do throws(CommandError) {
-            guard let token = AdminToken(try TextFile.read(path).filter { !$0.isWhitespace }) else {
+            guard let token = AdminToken(try TextFile.word(path)) else {
                 throw .failed("not a token")
             }
             return token

@@ -6,24 +6,23 @@ import Synchronization
 enum Password {
     /// First line of a file.
     static func read(file: String) throws(CommandError) -> String {
-        let text: String
         do throws(CommandError) {
-            text = try TextFile.read(file)
+            guard let line = try TextFile.lines(file).first, !line.isEmpty else {
+                throw .failed("the first line is empty")
+            }
+            return line
         } catch {
             throw .failed("password file \(file): \(error.reason)")
         }
-        guard let line = text.split(separator: "\n", omittingEmptySubsequences: false).first, !line.isEmpty else {
-            throw .failed("password file \(file): the first line is empty")
-        }
-        return String(line)
     }
 
     /// The OAuth token in a file. Other characters than those of a JWT could add a header to an HTTP request.
     static func readOAuthToken(file: String) throws(CommandError) -> String {
         do throws(CommandError) {
-            let token = ByteString(try TextFile.read(file).filter { !$0.isWhitespace })
+            let token = ByteString(try TextFile.word(file))
+            if token.hasPrefix("{") { throw .failed("this is JSON; save only the value of its 'access_token'") }
             guard token.split(separator: ".").count == 3, token.allSatisfy({ (0x21...0x7e).contains($0) }) else {
-                throw .failed("not a JWT; save only the access token, without the JSON around it")
+                throw .failed("not a JWT; save only the access token")
             }
             return token.description
         } catch {
@@ -37,9 +36,11 @@ enum Password {
         var input = LineInput()
         var lines = try input.next()
         while lines.isEmpty && !input.isAtEnd { lines = try input.next() }
-        guard let password = lines.first?.text, !password.isEmpty else {
-            throw .usage("there is no password on standard input")
+        let password: String
+        do throws(TextError) { password = try UserText(lines.first ?? .empty).lines[0] } catch {
+            throw .failed("the password on standard input: \(error)")
         }
+        if password.isEmpty { throw .usage("there is no password on standard input") }
         return password
     }
 

@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 /// Kind of a node's port. The raw value is the flag for its addresses.
@@ -26,7 +27,7 @@ package enum PortKind: String, CaseIterable, Sendable {
     /// without a scheme uses TLS if another one does, or if `prefersTLS` is set.
     func ports(_ text: String, _ source: String, prefersTLS: Bool = false) throws(CommandError) -> [NodePort] {
         if text.contains("@") { throw .usage("\(source): an address cannot contain a user; give --login") }
-        let parts = text.filter { !$0.isWhitespace }.split(separator: ",")
+        let parts = SettingText.words(in: text)
         if parts.isEmpty { throw .usage("\(source) lists no address") }
         let found = parts.map { part in schemes.first { part.lowercased().hasPrefix($0.name + "://") } }
         let fallback = prefersTLS || found.contains { $0?.usesTLS == true }

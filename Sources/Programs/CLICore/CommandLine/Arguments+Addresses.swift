@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 extension Arguments {
@@ -9,8 +10,8 @@ extension Arguments {
     /// Parses a list of addresses. Errors use `name` to say where `text` comes from.
     package static func addresses(_ text: String, _ name: String) throws(CommandError) -> [Address] {
         var found: [Address] = []
-        for part in text.split(separator: ",") {
-            guard let address = Address(String(part.filter { !$0.isWhitespace })) else {
+        for part in SettingText.words(in: text) {
+            guard let address = Address(part) else {
                 throw .usage("\(name): '\(part)' is not HOST:PORT")
             }
             found.append(address)

@@ -91,7 +91,7 @@ package struct Arguments: Sendable {
 
     func choice<Choice>(_ name: String, among choices: [(String, Choice)]) throws(CommandError) -> Choice {
         let value = try text(name)
-        guard let choice = choices.first(where: { $0.0 == value }) else {
+        guard let choice = choices.first(where: { $0.0.lowercased() == value.lowercased() }) else {
             throw .usage("--\(name) '\(value)' is not one of \(choices.map(\.0).joined(separator: ", "))")
         }
         return choice.1

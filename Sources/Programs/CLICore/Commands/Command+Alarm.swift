@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastReports
+import HoldfastSystemIO
 
 extension Command {
     static let alarmList = Command(
@@ -29,7 +30,8 @@ extension Command {
         list.warnOfMissingNodes()
         let events = list.events
         let rows = events.map { event -> [String] in
-            [TimeText.iso(event.time), event.ended.map { TimeText.iso($0) } ?? "-"] + event.cells(\.code, \.text)
+            [CalendarTime.iso(event.time), event.ended.map { CalendarTime.iso($0) } ?? "-"]
+                + event.cells(\.code, \.text)
         }
         return try admin.print(events, or: TextTable(rows: [["BEGAN", "ENDED", "CODE", "EVENT"]] + rows).text)
     }

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastReports
+import HoldfastSystemIO
 
 extension Command {
     static let channelList = Command(
@@ -39,7 +40,8 @@ extension Command {
         let table = TextTable(clients, columns, more: ["IN", "OUT", "SINCE", "RISKS"]) { client in
             let risks = client.risks.isEmpty ? "-" : client.risks.joined(separator: ",").printable
             return [
-                NumberText.bytes(client.bytesIn), NumberText.bytes(client.bytesOut), TimeText.iso(client.since), risks,
+                NumberText.bytes(client.bytesIn), NumberText.bytes(client.bytesOut), CalendarTime.iso(client.since),
+                risks,
             ]
         }
         return try admin.print(clients, or: table.text)

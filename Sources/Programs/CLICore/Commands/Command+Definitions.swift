@@ -6,7 +6,9 @@ extension Command {
     static let definitionsImport = Command(
         "definitions import", "import users, queues and policies from RabbitMQ",
         flags: [
-            Flag("file", "FILE", "definitions in RabbitMQ's JSON format", need: .required, isOperand: true),
+            Flag(
+                "file", "FILE", "definitions in RabbitMQ's JSON format, or - for standard input", need: .required,
+                isOperand: true),
             Flag(switch: "dry-run", "show what would change without changing it"),
             Flag(switch: "skip-problems", "skip definitions that cannot be imported"),
             Flag(switch: "yes", "continue even if policies would remove messages or expire queues"),
@@ -20,7 +22,7 @@ extension Command {
         examples: ["holdfast definitions import definitions.json --dry-run"]
     ) { arguments throws(CommandError) in
         let path = try arguments.text("file")
-        let text = try readDefinitions(path, limit: 32 << 20)
+        let text = try readDefinitions(path == "-" ? TextFile.standardInput : path, limit: 32 << 20)
         let definitions: JSONValue
         do throws(JSONError) { definitions = try JSONValue(parsing: text) } catch { throw .failed("\(path): \(error)") }
         var admin = try QueueAdmin(arguments)
@@ -34,7 +36,8 @@ extension Command {
         _ = try admin.print(report, or: QueueText.importReport(report))
         if let refusal = report.refusal { throw .failed("nothing was changed: \(refusal.printable)") }
         if !arguments.has("dry-run") { try awaitImport(report.progress ?? [:], arguments) }
-        let result = arguments.has("dry-run") ? "nothing was changed\n" : "imported \(path)\n"
+        let result =
+            arguments.has("dry-run") ? "nothing was changed\n" : "imported \(path == "-" ? "the definitions" : path)\n"
         if !arguments.has("json") { try Output.printAll(result) }
         return 0
     }
@@ -66,7 +69,7 @@ extension Command {
     }
 
     package static func readDefinitions(_ path: String, limit: Int) throws(CommandError) -> String {
-        do { return try TextFile.read(path, limit: limit) } catch {
+        do { return try TextFile.read(path, limit: limit).string } catch {
             throw .failed("definitions file \(path): \(error.reason)")
         }
     }

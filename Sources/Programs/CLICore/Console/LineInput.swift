@@ -11,7 +11,11 @@ struct LineInput {
 
     let isTerminal = isatty(STDIN_FILENO) == 1
 
-    init() {}
+    /// Whether a byte order mark and the CR before each LF are data.
+    private let isRaw: Bool
+    private var isAtStart = true
+
+    init(isRaw: Bool = false) { self.isRaw = isRaw }
 
     /// Blocks until there is input. Returns complete lines, without newlines. The input may end without a newline.
     mutating func next() throws(CommandError) -> [ByteSlice] {
@@ -32,9 +36,14 @@ struct LineInput {
         let all = ByteSlice(storage: storage, lower: 0, count: searched + count)
         let (lines, end) = Self.cut(all, from: searched)
         rest = all.dropFirst(end)
-        guard count == 0 else { return lines }
-        isAtEnd = true
-        return rest.isEmpty ? lines : lines + [rest]
+        isAtEnd = count == 0
+        var result = (isRaw ? lines : lines.map(UserText.withoutReturn)) + (isAtEnd && !rest.isEmpty ? [rest] : [])
+        if isAtStart, !isRaw, !result.isEmpty {
+            isAtStart = false
+            result[0] = UserText.withoutMark(result[0])
+            if lines.isEmpty, result[0].isEmpty { return [] }
+        }
+        return result
     }
 
     /// Complete lines of `bytes`, and the position after them. There must be no newline before `start`.

@@ -1,14 +1,27 @@
 import Glibc
+import HoldfastBytes
 
 package enum TextFile {
-    package static func read(_ path: String, limit: Int = 1 << 20) throws(CommandError) -> String {
-        let content = try bytes(path, limit: limit)
-        guard let text = String(validating: content, as: UTF8.self) else { throw .failed("not UTF-8 text") }
-        return text
+    static let standardInput = "/dev/stdin"
+
+    package static func read(_ path: String, limit: Int = 1 << 20) throws(CommandError) -> UserText {
+        let content = ByteSlice(try bytes(path, limit: limit))
+        do { return try UserText(content) } catch { throw .failed(error.description) }
+    }
+
+    package static func lines(_ path: String) throws(CommandError) -> [String] {
+        let text = try read(path)
+        do { return try text.lines } catch { throw .failed(error.description) }
+    }
+
+    /// The token in a file, without the quotes that `jq` prints, and without the line ends of a terminal.
+    static func word(_ path: String) throws(CommandError) -> String {
+        SettingText.unquoted(try read(path).string).filter { !$0.isWhitespace }
     }
 
     static func bytes(_ path: String, limit: Int) throws(CommandError) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        // Opening /dev/stdin fails if that is a socket, or belongs to another user.
+        let descriptor = path == standardInput ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure() }
         defer { close(descriptor) }
         var bytes: [UInt8] = []

@@ -1,16 +1,18 @@
 import HoldfastClient
+import HoldfastSystemIO
 
 extension ClusterSelection {
     /// Settings for the source of an import. They come only from its own flags and its own password variable, so the
     /// source never gets the credentials of the destination.
     static func source(_ arguments: Arguments) throws(CommandError) -> ClientSettings {
-        var settings = ClientSettings(bootstrap: try arguments.text("from").split(separator: ",").map(String.init))
+        let ports = try PortKind.kafka.ports(try arguments.text("from"), "--from")
+        var settings = ClientSettings(bootstrap: ports.map(\.address.description))
         settings.clientID = "holdfast-import"
         var tls = TLSSettings(
             authorities: arguments.given("from-tls-ca"), certificate: arguments.given("from-client-certificate"),
             key: arguments.given("from-client-key"))
         tls.verifiesBrokers = !arguments.has("from-tls-insecure")
-        if arguments.has("from-tls") || tls != TLSSettings() { settings.tls = tls }
+        if arguments.has("from-tls") || ports.contains(where: \.usesTLS) || tls != TLSSettings() { settings.tls = tls }
         if let limit = try ClusterSelection(arguments).timeoutMilliseconds() {
             settings.operationTimeout = .milliseconds(limit)
         }

@@ -1,4 +1,5 @@
 import HoldfastClient
+import HoldfastSystemIO
 
 struct ConsumeRun {
     private let topic: String
@@ -36,7 +37,7 @@ struct ConsumeRun {
         settings.readsUncommitted = arguments.has("uncommitted")
         if case .time(let since) = start, let until, since >= until {
             let flag = arguments.has("since") ? "since" : "from"
-            throw .usage("--\(flag) (\(TimeText.iso(since))) must be before --until (\(TimeText.iso(until)))")
+            throw .usage("--\(flag) (\(CalendarTime.iso(since))) must be before --until (\(CalendarTime.iso(until)))")
         }
     }
 

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBytes
 import HoldfastClient
 import HoldfastDigests
+import HoldfastSystemIO
 
 /// A record or a queue's message, as `consume` and `queue take` print it.
 struct PrintedMessage {
@@ -79,7 +80,7 @@ struct MessageFormat {
     ) throws(CommandError) {
         switch part {
         case .bytes(let bytes): try output.write(bytes)
-        case .date: try output.write(TimeText.iso(message.timestamp ?? -1))
+        case .date: try output.write(CalendarTime.iso(message.timestamp ?? -1))
         case .value(let encoding): try write(message.value, encoding, &output)
         case .key(let encoding): try write(message.key, encoding, &output)
         case .headers(let encoding):

@@ -9,6 +9,7 @@ struct MessageInput {
         Flag("timestamp", "TIME", "timestamp to set on every message"),
         Flag("encoding", "text|hex|base64", "encoding of the input values", default: "text"),
         Flag("file", "FILE", "send this file as one message instead of reading standard input"),
+        Flag(switch: "raw", "keep a byte order mark, and the CR of a line that ends in CR LF"),
         Flag(switch: "json", "read JSON lines with a value and an optional key, headers and timestamp"),
     ]
 
@@ -16,6 +17,7 @@ struct MessageInput {
     private let separator: [UInt8]
     private let encoding: ByteEncoding
     private let isJSON: Bool
+    private let isRaw: Bool
     private let makesTombstones: Bool
     private let file: ByteSlice?
 
@@ -32,6 +34,7 @@ struct MessageInput {
         separator = arguments.has("key-separator") ? Array(try arguments.text("key-separator").utf8) : []
         encoding = try arguments.choice("encoding", ByteEncoding.self)
         isJSON = arguments.has("json")
+        isRaw = arguments.has("raw")
         makesTombstones = arguments.has("tombstone")
         file = try arguments.given("file").map { path throws(CommandError) in
             do throws(CommandError) {
@@ -50,13 +53,14 @@ struct MessageInput {
         _ send: nonisolated(nonsending) ([Item]) async throws -> Void
     ) async throws {
         if let file { return try await send([(try parse(file), [])]) }
-        var input = LineInput()
+        var input = LineInput(isRaw: isRaw)
         var count = 0
         while !input.isAtEnd {
             Progress.show(input.isTerminal ? "" : NumberText.count(count, "line") + " read")
             var batch: [Item] = []
             for line in try input.next() {
                 count += 1
+                if isJSON, line.withUnsafeBytes({ $0.allSatisfy(" \t".utf8.contains) }) { continue }
                 do { batch.append(try isJSON ? parse(json: line) : (parse(line), [])) } catch {
                     try await send(batch)
                     throw CommandError.failed("line \(count): \(CommandError(error).reason)")
@@ -77,8 +81,7 @@ struct MessageInput {
     }
 
     private func parse(json line: ByteSlice) throws -> Item {
-        guard let text = line.validText else { throw CommandError.failed("not UTF-8 text") }
-        let document = try JSONValue(parsing: text)
+        let document = try JSONValue(parsing: UserText(line).string)
         guard case .object(let members) = document, document["value"] != nil else {
             throw CommandError.failed("the field 'value' is missing; --json reads what 'consume --json' prints")
         }

@@ -20,7 +20,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
                 "amqp-remote-guests", "true|false", "accept remote RabbitMQ clients even without authentication",
                 "false"),
             Setting(
-                "amqp-vhosts", "NAME;...|*", "virtual hosts to create once, or * to allow any name; set on all nodes",
+                "amqp-vhosts", "NAME,...|*", "virtual hosts to create once, or * to allow any name; set on all nodes",
                 "/"),
             Setting(
                 "amqp-hung-consumer-ms", "MS",
@@ -48,7 +48,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         hungConsumerTime = .milliseconds(try values.integer("amqp-hung-consumer-ms"))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
-        virtualHosts = hosts == "*" ? nil : Set(ByteString(hosts).split(separator: ";"))
+        virtualHosts = hosts == "*" ? nil : Set(try values.names("amqp-vhosts"))
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
             throw ConfigurationError("amqp-vhosts may have 255 bytes per name, and 65536 in total")
         }

@@ -7,7 +7,7 @@ package struct ManagementConfiguration: Sendable {
         Setting("management-listen", "HOST:PORT|off", "address of the RabbitMQ management API", "127.0.0.1:15672"),
         Setting("management-tls-listen", "HOST:PORT|off", "TLS address of the RabbitMQ management API", "off"),
         Setting(
-            "management-guest-tags", "TAG;...", "tags of management API callers when authentication is off",
+            "management-guest-tags", "TAG,...", "tags of management API callers when authentication is off",
             "monitoring;policymaker"),
     ]
 
@@ -20,7 +20,7 @@ package struct ManagementConfiguration: Sendable {
     init(_ values: SettingValues, needsAuthentication: Bool) throws(ConfigurationError) {
         self.needsAuthentication = needsAuthentication
         allowsRemoteGuests = try values.boolean("amqp-remote-guests")
-        guestTags = try values.text("management-guest-tags").split(separator: ";").map { ByteString($0.utf8) }
+        guestTags = SettingText.words(in: try values.text("management-guest-tags")).map { ByteString($0) }
         if let unknown = guestTags.first(where: { ManagementTag(named: $0) == nil }) {
             let known = ManagementTag.allCases.map(\.rawValue).joined(separator: ", ")
             throw ConfigurationError("management-guest-tags: '\(unknown)' is not one of \(known)")

@@ -17,17 +17,28 @@ package struct KeySet: Sendable {
     private static let maximumKeys = 100
 
     private let keys: [Key]
+    /// For each key that is left out, its id and the reason.
+    package let omissions: [String]
 
     /// Parses a key set. Keys for encryption or for other algorithms, and weak keys, are left out.
     package init(_ document: ByteSlice) throws(TokenError) {
-        let json = try JSONValue(strictObject: document, maximumValues: Self.maximumValues, called: "the key set")
+        let json = try JSONValue(
+            strictObject: UserText.withoutMark(document), maximumValues: Self.maximumValues, called: "the key set")
         let listed = json["keys"]?.elements ?? []
         guard listed.count <= Self.maximumKeys else {
             throw TokenError("the key set has more than \(Self.maximumKeys) keys")
         }
         // A provider that is still starting may serve an empty set. That must not end all connections.
         if listed.isEmpty { throw TokenError("the key set is empty") }
-        keys = listed.compactMap(Self.key)
+        var keys: [Key] = []
+        var omissions: [String] = []
+        for json in listed {
+            do { keys.append(try Self.key(json)) } catch {
+                omissions.append("key '\(json["kid"]?.name?.clipped ?? "")': \(error)")
+            }
+        }
+        self.keys = keys
+        self.omissions = omissions
     }
 
     package var count: Int { keys.count }
@@ -45,19 +56,32 @@ package struct KeySet: Sendable {
 
     func hasKey(withID id: ByteString) -> Bool { keys.contains { $0.id == id } }
 
-    private static func key(_ json: JSONValue) -> Key? {
-        let algorithm = json["alg"]?.name.flatMap { SignatureAlgorithm(named: $0) }
-        guard algorithm != nil || json["alg"] == nil, json["use"] == nil || json["use"]?.name == "sig",
+    private static func key(_ json: JSONValue) throws(TokenError) -> Key {
+        guard json["use"] == nil || json["use"]?.name == "sig",
             json["key_ops"]?.elements.contains(.string("verify")) != false
-        else { return nil }
-        let number = { (name: String) in json[name]?.name.flatMap(Base64URL.decode) }
-        var value: PublicKey?
-        if json["kty"]?.name == "RSA", let modulus = number("n"), let exponent = number("e") {
-            value = PublicKey(modulus: modulus, exponent: exponent)
-        } else if json["kty"]?.name == "EC", json["crv"]?.name == "P-256", let x = number("x"), let y = number("y") {
-            value = PublicKey(x: x, y: y)
+        else { throw TokenError("it is not for signatures") }
+        let algorithm = json["alg"]?.name.flatMap { SignatureAlgorithm(named: $0) }
+        guard algorithm != nil || json["alg"] == nil else { throw TokenError("its algorithm is not supported") }
+        let value: PublicKey?
+        if json["kty"]?.name == "RSA" {
+            value = PublicKey(modulus: try number("n", of: json), exponent: try number("e", of: json))
+        } else if json["kty"]?.name == "EC", json["crv"]?.name == "P-256" {
+            value = PublicKey(x: try number("x", of: json), y: try number("y", of: json))
+        } else {
+            throw TokenError("it is neither an RSA key nor one on the curve P-256")
         }
-        return value.map { Key(id: json["kid"]?.name, algorithm: algorithm, value: $0) }
+        guard let value else { throw TokenError("it is too weak, or not valid") }
+        return Key(id: json["kid"]?.name, algorithm: algorithm, value: value)
+    }
+
+    /// RFC 7515 forbids padding, but some providers write it.
+    private static func number(_ name: String, of json: JSONValue) throws(TokenError) -> ByteSlice {
+        var text = json[name]?.name
+        for _ in 0..<2 where text?.hasSuffix("=") == true { text = text?.dropLast() }
+        guard let number = text.flatMap(Base64URL.decode) else {
+            throw TokenError("its '\(name)' is missing, or not Base64url")
+        }
+        return number
     }
 }
 

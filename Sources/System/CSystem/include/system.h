@@ -50,6 +50,8 @@ int holdfast_block_all_signals(void);
 
 uint64_t holdfast_monotonic_nanoseconds(void);
 int64_t holdfast_wall_milliseconds(void);
+// `strptime`, which Swift does not import. `parts` is a `struct tm`.
+const char *holdfast_parse_time(const char *text, const char *format, void *parts);
 
 // Sockets (sockets.c)
 

@@ -34,11 +34,16 @@ enum CredentialSource {
     }
 
     private static func keyFile(_ path: String) throws(ObjectStoreError) -> Credentials {
-        var values: [ByteString: String] = [:]
-        for line in try read(path, "object-store-key-file").split(separator: "\n") {
-            let sides = line.split(separator: "=", maxSplits: 1).map { $0.trimmed }
-            guard sides.count == 2, sides[0].lowercased().hasPrefix("aws_") else { continue }
-            guard values.updateValue(sides[1].description, forKey: sides[0].lowercased()) == nil else {
+        var values: [String: String] = [:]
+        for (number, line) in try lines(path, "object-store-key-file").enumerated() {
+            guard let (name, rest) = SettingText.sides(of: line), name.lowercased().hasPrefix("aws_") else { continue }
+            let value: String
+            do { value = try SettingText.value(in: rest) } catch {
+                // The reason would show the secret.
+                throw ObjectStoreError(
+                    .refused, "object-store-key-file: \(path):\(number + 1) has a stray quote or '#'")
+            }
+            guard values.updateValue(value, forKey: name.lowercased()) == nil else {
                 throw ObjectStoreError(.refused, "object-store-key-file: \(path) has several keys; keep only one")
             }
         }
@@ -69,7 +74,7 @@ enum CredentialSource {
         let form = [
             ("Action", "AssumeRoleWithWebIdentity"), ("Version", "2011-06-15"), ("RoleArn", role),
             ("RoleSessionName", settings.variables("AWS_ROLE_SESSION_NAME") ?? "holdfast"),
-            ("WebIdentityToken", try read(tokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE").description),
+            ("WebIdentityToken", try read(tokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE")),
         ]
         let body = ByteSlice(utf8: form.map { "\($0.0)=\($0.1.queryEncoded)" }.joined(separator: "&"))
         return HTTPCall(method: .post, origin: scheme + host, target: "/", body: [body])
@@ -85,7 +90,7 @@ enum CredentialSource {
         var call = HTTPCall(origin: scheme + host, target: "/" + parts.dropFirst(3).joined(), avoidsProxy: true)
         let name = "AWS_CONTAINER_AUTHORIZATION_TOKEN"
         var token = variable(name)
-        if let path = variable(name + "_FILE") { token = try read(path, name + "_FILE").description }
+        if let path = variable(name + "_FILE") { token = try read(path, name + "_FILE") }
         if let token {
             guard token.isHeaderValue else { throw ObjectStoreError(.refused, "the token of \(name) is not one line") }
             call.headers = ["Authorization: " + token]
@@ -113,7 +118,7 @@ enum CredentialSource {
                 throw invalid
             }
         }
-        guard let expiresMs = field("Expiration")?.utcMilliseconds,
+        guard let expiresMs = field("Expiration").flatMap(CalendarTime.parse),
             let key = Credentials(
                 keyID: field("AccessKeyId"), secret: field("SecretAccessKey"),
                 token: field(isSTS ? "SessionToken" : "Token"), expiresMs: expiresMs)
@@ -121,8 +126,13 @@ enum CredentialSource {
         return key
     }
 
-    /// The beginning of a file, without white space at its ends. A pipe cannot hold up the thread.
-    private static func read(_ path: String, _ setting: String) throws(ObjectStoreError) -> ByteString {
+    /// The text of a file, without white space at its ends.
+    private static func read(_ path: String, _ setting: String) throws(ObjectStoreError) -> String {
+        SettingText.trimmed(try lines(path, setting).joined(separator: "\n"))
+    }
+
+    /// The lines at the beginning of a file. A pipe cannot hold up the thread.
+    private static func lines(_ path: String, _ setting: String) throws(ObjectStoreError) -> [String] {
         var bytes = [UInt8](repeating: 0, count: HTTPAnswer.smallBytes)
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         defer { if descriptor >= 0 { close(descriptor) } }
@@ -131,6 +141,8 @@ enum CredentialSource {
             let reason = SystemError("reading", errno: errno).reason
             throw ObjectStoreError(.refused, "\(setting): \(path) cannot be read: \(reason)")
         }
-        return ByteString(bytes[..<count]).trimmed
+        do throws(TextError) { return try UserText(ByteSlice(bytes[..<count])).lines } catch {
+            throw ObjectStoreError(.refused, "\(setting): \(path): \(error)")
+        }
     }
 }

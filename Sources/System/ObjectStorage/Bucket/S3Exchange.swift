@@ -132,7 +132,7 @@ struct S3Exchange {
             guard let key = entry.text(of: "Key").map({ ByteString($0) }), key.count <= 1024,
                 key.hasPrefix(ByteString(settings.prefix + prefix)),
                 let size = entry.text(of: "Size").flatMap({ UInt64($0) }),
-                let time = entry.text(of: "LastModified")?.utcMilliseconds
+                let time = entry.text(of: "LastModified").flatMap(CalendarTime.parse)
             else { throw unexpected("has an invalid entry") }
             // Consoles and some servers show a folder as an object.
             if key.hasSuffix("/") { continue }

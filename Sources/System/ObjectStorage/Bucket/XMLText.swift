@@ -1,4 +1,3 @@
-import Glibc
 import HoldfastBytes
 
 /// Reads the XML of S3 and STS. The elements that we need have no attributes, and do not contain themselves.
@@ -53,27 +52,5 @@ struct XMLText {
             position = next + 1
         }
         return nil
-    }
-}
-
-extension String {
-    /// A time such as 2026-03-01T14:30:00.000Z in milliseconds since 1970; nil if it is not such a time in UTC.
-    var utcMilliseconds: Int64? {
-        let text = ByteString(self)
-        guard text.count >= 20, text.hasSuffix("Z") || text.hasSuffix("+00:00") else { return nil }
-        let numbers = [(0, 4), (5, 2), (8, 2), (11, 2), (14, 2), (17, 2)].compactMap { start, length in
-            UInt16(text.dropFirst(start).prefix(length)).map { Int32($0) }
-        }
-        guard numbers.count == 6 else { return nil }
-        var date = tm()
-        date.tm_year = numbers[0] - 1900
-        date.tm_mon = numbers[1] - 1
-        date.tm_mday = numbers[2]
-        date.tm_hour = numbers[3]
-        date.tm_min = numbers[4]
-        date.tm_sec = numbers[5]
-        let fraction = text[19] == UInt8(ascii: ".") ? text.dropFirst(20).leadingDigits.description : ""
-        return Int64(timegm(&date)).converted(from: .seconds, to: .milliseconds)
-            + (Int64((fraction + "000").prefix(3)) ?? 0)
     }
 }

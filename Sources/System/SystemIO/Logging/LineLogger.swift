@@ -79,7 +79,7 @@ package final class LineLogger: Sendable {
     ) {
         var line = [UInt8]()
         line.reserveCapacity(256)
-        line.append(contentsOf: Self.timestamp(holdfast_wall_milliseconds()).utf8)
+        line.append(contentsOf: CalendarTime.iso(holdfast_wall_milliseconds()).utf8)
         line.append(contentsOf: " \(level.label) \(prefix)event=".utf8)
         Self.append(event, to: &line)
         for (key, value) in fields {
@@ -112,42 +112,6 @@ package final class LineLogger: Sendable {
 // MARK: - Format
 
 extension LineLogger {
-    static func timestamp(_ milliseconds: Int64) -> String {
-        let day = Duration.days(1).wholeMilliseconds
-        let days = floorDivide(milliseconds, day)
-        var rest = Int(milliseconds - days * day)
-        let clock = [TimeUnit.hours, .minutes, .seconds].map { unit in
-            let count = rest.converted(from: .milliseconds, to: unit)
-            rest -= count.converted(from: unit, to: .milliseconds)
-            return pad(count, 2)
-        }
-        let (year, month, dayOfMonth) = date(daysSince1970: Int(days))
-        return "\(pad(year, 4))-\(pad(month, 2))-\(pad(dayOfMonth, 2))T\(clock.joined(separator: ":")).\(pad(rest, 3))Z"
-    }
-
-    /// Converts a day count to a Gregorian date. Internally years begin on 1 March, so that a leap day comes last.
-    private static func date(daysSince1970 days: Int) -> (year: Int, month: Int, day: Int) {
-        let sinceEra = days + 719_468
-        let era = Int(floorDivide(Int64(sinceEra), 146_097))
-        let dayOfEra = sinceEra - era * 146_097
-        let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-        let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-        let shiftedMonth = (5 * dayOfYear + 2) / 153
-        let month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9
-        let day = dayOfYear - (153 * shiftedMonth + 2) / 5 + 1
-        return (yearOfEra + era * 400 + (month <= 2 ? 1 : 0), month, day)
-    }
-
-    private static func floorDivide(_ value: Int64, _ divisor: Int64) -> Int64 {
-        let quotient = value / divisor
-        return value % divisor < 0 ? quotient - 1 : quotient
-    }
-
-    private static func pad(_ value: Int, _ width: Int) -> String {
-        let text = String(value)
-        return String(repeating: "0", count: max(0, width - text.count)) + text
-    }
-
     static func append(_ value: String, to line: inout [UInt8]) {
         if !value.isEmpty, value.utf8.count <= maximumValue, value.utf8.allSatisfy(isBare) {
             line.append(contentsOf: value.utf8)

@@ -44,9 +44,9 @@ package struct CertificateValidity: Sendable {
     /// certificate gets it in the last fifth of its life, because tools renew it when a third is left.
     package func warning(at now: Int64) -> String? {
         let name = "\(setting) \(file)"
-        if now >= end { return "\(name) expired at \(LineLogger.timestamp(end))" }
-        if now < start { return "\(name) is not valid before \(LineLogger.timestamp(start))" }
+        if now >= end { return "\(name) expired at \(CalendarTime.iso(end))" }
+        if now < start { return "\(name) is not valid before \(CalendarTime.iso(start))" }
         let isNear = end - now < min(Self.longestWarning, (end - start) / 5)
-        return isNear ? "\(name) expires at \(LineLogger.timestamp(end))" : nil
+        return isNear ? "\(name) expires at \(CalendarTime.iso(end))" : nil
     }
 }

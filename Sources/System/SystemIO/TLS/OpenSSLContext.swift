@@ -52,7 +52,7 @@ final class OpenSSLContext: @unchecked Sendable {
             throw TLSSetupError(settings.certificate, certificate, without: "certificate")
         }
         guard SSL_CTX_check_private_key(context) == 1 else {
-            throw TLSSetupError(settings.key, key: key, isNotOf: certificate)
+            throw TLSSetupError(settings.key, key: key, isNotOf: certificate, in: context)
         }
         let chain = CertificateValidity.all(in: certificate, setting: settings.certificate)
         certificates += chain.sorted { $0.end < $1.end }.prefix(1)

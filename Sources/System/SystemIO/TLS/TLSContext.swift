@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCOpenSSL
 import HoldfastCSystem
+import HoldfastDigests
 import Synchronization
 
 /// PEM files of a TLS server.
@@ -34,14 +35,14 @@ package struct TLSSetupError: Error, CustomStringConvertible {
             code = ERR_get_error()
         }
         let problem =
-            Self.accessError(to: file)
+            Self.accessError(to: file) ?? PEMFile.wrongKind(of: file, isKey: content == "private key")
             ?? "contains no usable \(content) in PEM format (OpenSSL: \(reason ?? "unknown reason"))"
         description = "\(setting): \(file) \(problem)"
     }
 
-    init(_ setting: String, key: String, isNotOf certificate: String) {
+    init(_ setting: String, key: String, isNotOf certificate: String, in context: OpaquePointer) {
         ERR_clear_error()
-        description = "\(setting): \(key) is not the key of the certificate in \(certificate)"
+        description = "\(setting): " + PEMFile.mismatch(key: key, certificate: certificate, in: context)
     }
 
     init(_ setting: String, _ file: String, name: String, insteadOf expected: String) {

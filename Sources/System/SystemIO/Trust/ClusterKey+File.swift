@@ -23,7 +23,9 @@ extension ClusterKey {
         var content = [UInt8](repeating: 0, count: 2048)
         let count = Int(fread(&content, 1, 2048, file))
         guard ferror(file) == 0 else { throw KeyFileError(path, systemErrorText(errno)) }
-        let words = content.prefix(count).split { $0 == 32 || (9...13).contains($0) }
+        let words = UserText.withoutMark(ByteSlice(content.prefix(count))).array.split {
+            $0 == 32 || (9...13).contains($0)
+        }
         if count < content.count, words.count == 1, (Self.size...1024).contains(words[0].count),
             words[0].allSatisfy({ (33...126).contains($0) }), AdminToken(ByteSlice(words[0]).text) == nil
         {

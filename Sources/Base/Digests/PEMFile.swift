@@ -1,0 +1,34 @@
+#if TLS
+    import HoldfastCOpenSSL
+
+    /// Explains why OpenSSL has refused a file of certificates or a key.
+    package enum PEMFile {
+        /// What the file is instead, and how to convert it; nil if it is of no known kind.
+        package static func wrongKind(of path: String, isKey: Bool) -> String? {
+            var bytes = [UInt8](repeating: 0, count: 64 << 10)
+            bytes.removeLast(bytes.count - Int(holdfast_tls_read_start(path, &bytes, Int32(bytes.count))))
+            if bytes.starts(with: [0xfe, 0xed, 0xfe, 0xed]) {
+                return "is a JKS store, not PEM; convert it with 'keytool -importkeystore -deststoretype pkcs12' and "
+                    + "'openssl pkcs12 -nodes'"
+            }
+            // A sequence with a length of two bytes, whose first member is the version 3 (RFC 7292).
+            if bytes.starts(with: [0x30, 0x82]), bytes.dropFirst(4).starts(with: [2, 1, 3]) {
+                return "is a PKCS#12 store, not PEM; convert it with 'openssl pkcs12 -nodes -in FILE'"
+            }
+            let marks = ["-----BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"]
+            let lines = bytes.split(separator: UInt8(ascii: "\n"))
+            guard isKey, lines.contains(where: { line in marks.contains { line.starts(with: $0.utf8) } }) else {
+                return nil
+            }
+            return "has an encrypted private key; decrypt it with 'openssl pkey -in FILE'"
+        }
+
+        /// Says that `key` does not fit the certificate that the `SSL_CTX` has loaded from `certificate`.
+        package static func mismatch(key: String, certificate: String, in context: OpaquePointer) -> String {
+            var chain: OpaquePointer?
+            SSL_CTX_ctrl(context, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+            let advice = "; check the order of the chain: the key's certificate comes first, then its authorities"
+            return "\(key) is not the key of the certificate in \(certificate)" + (chain == nil ? "" : advice)
+        }
+    }
+#endif
