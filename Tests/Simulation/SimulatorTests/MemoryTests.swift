@@ -25,10 +25,16 @@ struct MemoryTests {
         weak var disk: SimulatedDisk?
         do {
             let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: choices))
+            // The end of the run takes the gateways from their hubs.
+            var hadGateway = false
+            simulation.after(1_000_000) { [unowned simulation] in
+                gateway = simulation.machines.first { $0.isUp }?.kafka
+                hadGateway = gateway != nil
+            }
             _ = simulation.run()
             let machine = try #require(simulation.machines.first { $0.isUp })
-            (node, gateway, gateways, disk) = (machine.node, machine.kafka, machine.gateways, machine.disk)
-            #expect(node != nil && gateway != nil && gateways != nil && disk != nil)
+            (node, gateways, disk) = (machine.node, machine.gateways, machine.disk)
+            #expect(node != nil && hadGateway && gateways != nil && disk != nil)
         }
         #expect(node == nil && gateway == nil && gateways == nil && disk == nil)
     }

@@ -161,7 +161,7 @@ struct SealedFetchTests {
         try fill(cluster, client, 120)
         let replica = try replica(cluster)
         let disk = cluster.cluster.members[try cluster.elect()].disk
-        let damaged: UInt64 = 9
+        let damaged: UInt64 = 10
         let location = try #require(replica.log.location(of: damaged))
         // In the entry's header or table, or in the batch's base offset, leader epoch or record.
         disk.damage("group-0/00000000000000000001.log") {
