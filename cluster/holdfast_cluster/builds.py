@@ -178,7 +178,7 @@ class Build:
         self, command: list[str], targets: Sequence[str], log: BinaryIO, progress: Progress, niceness: int
     ) -> None:
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
-        environment["CLUSTER_COMMIT"] = commit_of(self.package)
+        environment["CLUSTER_COMMIT"] = first_commit_of(self.package)
         with session(
             command, niceness, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0
         ) as process:
@@ -237,6 +237,12 @@ def commit_of(package: Path) -> str:
         return "unknown"
     command = ["git", "-C", package, "describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"]
     return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout.strip() or "unknown"
+
+
+@cache
+def first_commit_of(package: Path) -> str:
+    """The commit for all builds of this process. Another one would link the program again while tests run it."""
+    return commit_of(package)
 
 
 def passed_to(tool: str, *flags: str) -> tuple[str, ...]:
