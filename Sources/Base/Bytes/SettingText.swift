@@ -16,7 +16,7 @@ package enum SettingText {
         let all = rest[...].unicodeScalars
         let text = all.drop(while: isSpace)
         guard let first = text.first else { return "" }
-        if "“”„‘’«".unicodeScalars.contains(first) {
+        if isTypographicQuote(first) {
             throw TextError("the value begins with the typographic quote \(first); use \" or none")
         }
         if isQuote(first) {
@@ -38,9 +38,8 @@ package enum SettingText {
     /// A form of `value` that `value(in:)` reads back. The value must not need both kinds of quotes.
     package static func written(_ value: String) -> String {
         let scalars = value.unicodeScalars
-        guard value != trimmed(value) || scalars.contains("#") || scalars.first.map(isQuote) == true else {
-            return value
-        }
+        let beginsWithQuote = scalars.first.map { isQuote($0) || isTypographicQuote($0) } == true
+        guard value != trimmed(value) || scalars.contains("#") || beginsWithQuote else { return value }
         return scalars.contains("\"") ? "'\(value)'" : "\"\(value)\""
     }
 
@@ -61,8 +60,13 @@ package enum SettingText {
     /// Names that may contain spaces. Commas or semicolons separate them.
     package static func names(in list: String) throws(TextError) -> [String] {
         let names = list.unicodeScalars.split { $0 == "," || $0 == ";" }.map { unquoted(String($0)) }
-        if list.hasPrefix("[") && list.hasSuffix("]") || names.contains(where: { $0.unicodeScalars.contains("\"") }) {
+        let hasQuotes = names.contains { $0.unicodeScalars.contains { $0 == "\"" || isTypographicQuote($0) } }
+        if hasQuotes || list.hasPrefix("[") && list.hasSuffix("]") {
             throw TextError("'\(list)' is not a list such as: one, two")
+        }
+        if names == [list], list.unicodeScalars.contains(where: isSpace) {
+            throw TextError(
+                "'\(list)' may be one name or several; put commas between names, or one after a single name")
         }
         return names.filter { !$0.isEmpty }
     }
@@ -74,5 +78,6 @@ package enum SettingText {
     }
 
     private static func isSpace(_ scalar: Unicode.Scalar) -> Bool { scalar.properties.isWhitespace }
+    private static func isTypographicQuote(_ scalar: Unicode.Scalar) -> Bool { "“”„‘«".unicodeScalars.contains(scalar) }
     private static func isQuote(_ scalar: Unicode.Scalar) -> Bool { scalar == "\"" || scalar == "'" }
 }

@@ -111,7 +111,8 @@ package struct AccessConfiguration: Sendable {
             var texts = [""]
             for position in part.indices {
                 let follows = texts[texts.count - 1].last.map { $0 == "," || $0.isWhitespace } == true
-                if follows, part[position...].drop(while: { $0 == "\"" }).hasPrefix("User:") { texts.append("") }
+                let next = part[position...].prefix(6).drop { $0 == "\"" || $0 == "'" }
+                if follows, next.lowercased().hasPrefix("user:") { texts.append("") }
                 texts[texts.count - 1].append(part[position])
             }
             return texts.map(SettingText.trimmed).map { $0.hasSuffix(",") ? String($0.dropLast()) : $0 }

@@ -87,13 +87,13 @@ package struct DefinitionFile: Sendable {
             return try DefinitionFields(definitions).name("original_vhost_name")
         }
         let isExport = ["rabbit_version", "rabbitmq_version", "product_name"].contains { definitions[$0] != nil }
-        let entries = [Section.policies, .exchanges, .queues, .bindings].flatMap {
-            definitions[$0.rawValue]?.elements ?? []
-        }
-        if isExport, definitions["vhosts"] == nil, !entries.isEmpty, entries.allSatisfy({ $0["vhost"] == nil }) {
+        let sections = [Section.policies, .exchanges, .queues, .bindings]
+        let entries = sections.flatMap { definitions[$0.rawValue]?.elements ?? [] }
+        // In such an export, some versions of RabbitMQ name the host in the policies.
+        if isExport, definitions["vhosts"] == nil, entries.contains(where: { $0["vhost"] == nil }) {
             throw .badRequest(
-                "these definitions are the export of one virtual host, but do not name it; give --vhost NAME, or post "
-                    + "them to /api/definitions/NAME")
+                "these definitions are the export of one virtual host, but do not name it; give --vhost NAME, or add "
+                    + "\"original_vhost_name\": \"NAME\" to them")
         }
         return nil
     }

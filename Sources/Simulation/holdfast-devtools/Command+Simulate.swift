@@ -69,7 +69,7 @@ extension Command {
     private static func storedPlan(_ arguments: Arguments) throws(CommandError) -> StoredPlan {
         var text = ""
         if let path = arguments.optional("plan") {
-            do { text = try TextFile.read(path, limit: 1 << 20) } catch {
+            do { text = try TextFile.lines(path).joined(separator: "\n") } catch {
                 throw .usage("--plan \(path): \(error.reason)")
             }
         }

@@ -17,6 +17,10 @@ package enum CalendarTime {
         var words = text.split(separator: " ")
         let isZoneName = { (word: Substring) in word.count >= 3 && word.allSatisfy(\.isUppercase) }
         let zoneName = words.lastIndex(where: isZoneName).map { String(words.remove(at: $0)) }
+        // In a zone without a name, `date` prints the offset before the year.
+        if words.count > 2, words[words.count - 2].first.map("+-".contains) == true {
+            words.swapAt(words.count - 2, words.count - 1)
+        }
         let (whole, milliseconds) = takeFraction(from: ByteString(words.joined(separator: " ")))
         for format in formats {
             var parts = tm()

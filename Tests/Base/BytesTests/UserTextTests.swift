@@ -24,6 +24,7 @@ import Testing
         let cases = [
             (" roles ", "roles"), (#" "roles" # a claim"#, "roles"), ("'a \"b\"'", #"a "b""#), (" a\t#b", "a"),
             (#""/disk#1""#, "/disk#1"), (" # nothing", ""), (#"CN="a, b""#, #"CN="a, b""#), ("\u{a0}a\u{a0}", "a"),
+            ("'“a”'", "“a”"),
         ]
         for (text, value) in cases {
             #expect(try SettingText.value(in: text) == value)
@@ -43,7 +44,10 @@ import Testing
         for list in ["/,my shop,é", "/; my shop; é;", #""/", "my shop", "é""#] {
             #expect(try SettingText.names(in: list) == ["/", "my shop", "é"])
         }
-        #expect(throws: TextError.self) { try SettingText.names(in: #"["a", "b"]"#) }
+        for list in [#"["a", "b"]"#, "/ shop", "“a”, b"] {
+            #expect(throws: TextError.self) { try SettingText.names(in: list) }
+        }
+        #expect(try SettingText.names(in: "my shop,") == ["my shop"])
         #expect(SettingText.words(in: "a:1, b:2 c:3;d:4\r") == ["a:1", "b:2", "c:3", "d:4"])
     }
 }

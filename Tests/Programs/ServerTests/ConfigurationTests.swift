@@ -35,6 +35,8 @@ import Testing
             Self.minimum + ["--config=f"], environment: ["HOLDFAST_RACK": "\"east\"\r"], files: ["f": text])
         #expect(made.access.settings.isEnforced && made.rack == "east")
         #expect(made.access.settings.superUsers.map(\.name).sorted() == ["CN=a, O=b", "ann", "cy"])
+        #expect(complaint(Self.minimum + ["--super-users=User:ann,user:bob"]).contains("'user:bob' is not User:NAME"))
+        #expect(complaint(Self.minimum + ["--amqp-vhosts=shop, *"]).contains("not both"))
         #expect(complaint(Self.minimum + ["--config=f"], files: ["f": "\nauthorization = on"]).hasPrefix("f:2: "))
     }
 

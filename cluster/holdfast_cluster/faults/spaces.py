@@ -69,6 +69,8 @@ def _inside(body: Callable[[], int]) -> int:
         code = body()
     except KeyboardInterrupt:
         code = 130
+    except BrokenPipeError:  # The reader of the output has gone, as after `| head`.
+        os._exit(1)
     except (OSError, subprocess.CalledProcessError) as error:
         print(f"cannot set up namespaces: {error}", file=sys.stderr)
         code = 1

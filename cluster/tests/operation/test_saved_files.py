@@ -80,7 +80,9 @@ def test_definitions_reach_their_own_virtual_host():
 
     try:
         command("vhost", "set", "shop")
-        assert "give --vhost" in command("definitions", "import", "-", given=export("lost"), code=1)
+        policy = {"vhost": "shop", "name": "ttl", "pattern": ".*", "definition": {"message-ttl": 1000}}
+        for unnamed in (export("lost"), export("lost", policies=[policy])):
+            assert "give --vhost" in command("definitions", "import", "-", given=unnamed, code=1)
         command("definitions", "import", "-", given=export("piped", original_vhost_name="shop"))
         parts = (("vhost", "other"), ("file", export("uploaded", original_vhost_name="shop")))
         form = "".join(f'--cut\r\nContent-Disposition: form-data; name="{n}"\r\n\r\n{text}\r\n' for n, text in parts)

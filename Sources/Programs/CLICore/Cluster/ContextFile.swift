@@ -164,6 +164,8 @@ extension ContextFile {
         let path = try standardPath()
         var file = try read()
         try change(&file)
+        // A value that cannot be written must not make the file unreadable.
+        _ = try ContextFile(lines: file.text.split(separator: "\n").map(String.init), path: path + " after this change")
         let folder = path[..<(path.lastIndex(of: "/") ?? path.endIndex)]
         for end in folder.indices.dropFirst() where folder[end] == "/" { mkdir(String(folder[..<end]), 0o755) }
         // Ignore errors: if a folder is missing, writing the file fails and names the reason.

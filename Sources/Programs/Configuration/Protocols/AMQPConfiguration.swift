@@ -49,6 +49,9 @@ struct AMQPConfiguration: ProtocolConfiguration {
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
         virtualHosts = hosts == "*" ? nil : Set(try values.names("amqp-vhosts"))
+        if virtualHosts?.contains("*") == true {
+            throw ConfigurationError("amqp-vhosts is either '*' or a list of names, not both")
+        }
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
             throw ConfigurationError("amqp-vhosts may have 255 bytes per name, and 65536 in total")
         }
