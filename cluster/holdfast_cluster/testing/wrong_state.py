@@ -10,6 +10,8 @@ from holdfast_cluster.wire import crc32c
 FREQUENT_SNAPSHOTS = ("--snapshot-bytes", "1048576")
 RIGHT, WRONG = b"8640012345", b"8640012346"
 HEADER_BYTES = 72
+# Topic whose records bring about the snapshot. Deleting it frees their segments, and the states still differ.
+FILLER = "state-filler"
 
 
 def snapshots_with(node, text):
@@ -53,8 +55,14 @@ def make_state_differ(cluster, node):
         "--config",
         f"retention.ms={RIGHT.decode()}",
     )
-    holdfast(cluster, "produce", topic, "--bootstrap", cluster.bootstrap, given=("x" * 100_000 + "\n") * 12)
-    wait_until(lambda: snapshots_with(node, RIGHT), 30, f"a snapshot of {node} with the topic")
+    holdfast(cluster, "produce", FILLER, "--bootstrap", cluster.bootstrap, given=("x" * 100_000 + "\n") * 12)
+
+    def has_snapshot():
+        # A follower that applies an entry before its own sync takes the snapshot only with a later entry.
+        holdfast(cluster, "produce", FILLER, "--bootstrap", cluster.bootstrap, given="x\n")
+        return snapshots_with(node, RIGHT)
+
+    wait_until(has_snapshot, 30, f"a snapshot of {node} with the topic")
     node.stop()
     for path in snapshots_with(node, RIGHT):
         path.write_bytes(edited(path.read_bytes(), RIGHT, WRONG))

@@ -10,7 +10,7 @@ from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.backups import SEGMENTS, SMALL, read, write
 from holdfast_cluster.testing.clusters import leader_and_followers, metric
 from holdfast_cluster.testing.commands import command, holdfast
-from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
+from holdfast_cluster.testing.wrong_state import FILLER, FREQUENT_SNAPSHOTS, make_state_differ
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import create_topic
 
@@ -77,7 +77,7 @@ def test_a_diverged_state_is_not_served_even_if_no_other_is_left(new_cluster, wa
         command(cluster, "topic", "delete", "ballast", "--yes")
         return odd.status()["first"] > missed + 1
 
-    command(cluster, "topic", "delete", "state-differs", "--yes")
+    command(cluster, "topic", "delete", FILLER, "--yes")
     wait_until(has_deleted_missed_entries, 120, "a log that the stopped node cannot follow")
     create_topic([leader.kafka_port], "t", 1)
     values = write(cluster, 5)
