@@ -3,7 +3,7 @@
 
     /// Explains why OpenSSL has refused a file of certificates or a key.
     package enum PEMFile {
-        /// What the file is instead, and how to convert it; nil if it is of no known kind.
+        /// Words that name the kind of a refused file and how to convert it; nil if the kind is unknown.
         package static func wrongKind(of path: String, isKey: Bool) -> String? {
             var bytes = [UInt8](repeating: 0, count: 64 << 10)
             bytes.removeLast(bytes.count - Int(holdfast_tls_read_start(path, &bytes, Int32(bytes.count))))

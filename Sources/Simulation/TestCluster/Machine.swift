@@ -26,7 +26,7 @@ package final class Machine {
     package private(set) var queue: SimulatedDiskQueue
     /// Running node; nil while the process is down.
     package private(set) var node: Node?
-    /// What runs the node together with its gateways; nil if clients are not served.
+    /// Driver of the node and its gateways; nil if clients are not served.
     package var driver: (any NodeDriver)?
     package private(set) var transport: SimulatedTransport?
     /// Connection of the running process to the bucket; nil without continuous backup.
