@@ -128,10 +128,12 @@ class Transactor(Client):
         for partition in range(self.site.partitions):
             self.producer.produce(LEDGER, f"{name} {partition}", partition=partition)
         # In a long outage, an unbounded flush lets records time out, and librdkafka then skips their sequence numbers.
-        self.producer.flush(CALL_SECONDS)
+        unsent = self.producer.flush(CALL_SECONDS)
+        # The coordinator may not know a transaction without stored records. Like Kafka, it then refuses the abort.
+        commits = self.random.random() >= ABORTED_SHARE or unsent > 0
         ending = time.monotonic()
         try:
-            if self.random.random() >= ABORTED_SHARE and self.call(self.producer.commit_transaction):
+            if commits and self.call(self.producer.commit_transaction):
                 outcome, self.served = COMMITTED, (began, time.monotonic())
             else:
                 outcome = ABORTED
