@@ -178,8 +178,15 @@ extension Delivery {
     var headers: FieldTable? { get throws { try MessageProperties(message.properties).headers } }
 
     /// Reason why the message is in `dlq.<queue>`.
-    var problem: UnroutedReason? {
-        get throws { try headers?["x-dlq-reason"]?.text.flatMap { UnroutedReason(rawValue: $0.description) } }
+    var problem: Obstacle? {
+        get throws {
+            let all: [Obstacle] = [
+                .noExchange, .missingExchange, .noRoute, .targetFull, .cycle, .denied, .tooCostly, .headersTooLarge,
+                .unreadable, .diskQuota,
+            ]
+            let text = try headers?["x-dlq-reason"]?.text?.description
+            return all.first { $0.text == text }
+        }
     }
 }
 

@@ -11,7 +11,7 @@ extension QueueManager {
     /// Topic numbers of the queues and the delay queue that would get a copy of the message, and are blocked.
     package func blockedQueues(of publication: Publication) -> [UInt32] {
         context.charge(publication.queues.count)
-        return context.blockedQueues(of: publication.queues, publication.delayed, forResult: publication.isResult)
+        return publication.topics.filter { context.isBlocked($0, forResult: publication.isResult) }
     }
 
     /// Returns the message without its copies for `blockedQueues`; nil if it has no such copies.
@@ -33,10 +33,5 @@ extension QueueContext {
 
     func isBlocked(_ topic: UInt32, forResult isResult: Bool) -> Bool {
         diskQuotas.isBlocked(topic, forResult: isResult)
-    }
-
-    func blockedQueues(of queues: [QueueID], _ delayed: DelayedCopies?, forResult isResult: Bool = false) -> [UInt32] {
-        let topics = queues.map { UInt32($0) } + (delayed.map { [$0.queue.topic] } ?? [])
-        return topics.filter { isBlocked($0, forResult: isResult) }
     }
 }

@@ -22,7 +22,7 @@ extension QueueManager {
         do {
             return try router.route(message, host: host, by: publisher, sender: sender, isMandatory: isMandatory)
         } catch {
-            if case .missingDelayQueue(let name) = error { _ = mover.key(of: name) }
+            if case .missingDelayQueue(let name) = error { _ = pending.key(of: name) }
             throw error
         }
     }

@@ -131,7 +131,7 @@ extension QueueManager {
         var count = queue.messages.ready.count
         var purged = queue.messages.takeAll()
         // Dead letters without an alarm are kept: they left the queue before the purge, and will soon be moved.
-        for backlog in queue.backlogs where backlog.alarmReason(now: context.now) != nil {
+        for backlog in queue.backlogs where backlog.hold?.alarm(now: context.now) != nil {
             for range in backlog.offsets { purged.insert(range) }
             count += backlog.count
             queue.backlogs.removeAll { $0 === backlog }
@@ -180,10 +180,12 @@ extension QueueManager {
     }
 
     /// Number of confirmed messages that wait outside the queue: in its pending list, or postponed in a delay queue.
-    func pendingCount(for queue: LeaderQueue) -> Int64 { registry.pendingCount(for: queue) + mover.postponed[queue.id] }
+    func pendingCount(for queue: LeaderQueue) -> Int64 {
+        registry.pendingCount(for: queue) + pending.postponed[queue.id]
+    }
 
     /// Number of the retries for a group's retry topic that wait for their delay.
-    package func delayedRetries(for topic: UInt32) -> Int64 { mover.retries[topic] }
+    package func delayedRetries(for topic: UInt32) -> Int64 { pending.retries[topic] }
 }
 
 extension FieldTable {

@@ -162,7 +162,7 @@ extension QueueManager {
     /// Completes the replicated message counts of a queue with what only the leader knows.
     private func messageCounts(of queue: LeaderQueue) -> MessageCounts {
         var counts = context.broker.messageCounts(ofQueue: queue.key.topic)
-        counts.pending += mover.postponed[queue.id]
+        counts.pending += pending.postponed[queue.id]
         let held = queue.settings.isStream ? 0 : Int64(queue.unacked.count)
         counts.hold(inFlight: held, deadPending: queue.pendingDeadLetters)
         if queue.unstable > 0, let partition = context.broker.partition(queue.key) {
@@ -170,7 +170,7 @@ extension QueueManager {
         }
         guard counts.blocker == nil else { return counts }
         if case .deadLettersWait(let reason) = queue.alarm.current {
-            counts.blocker = .deadLetters(reason.rawValue)
+            counts.blocker = .deadLetters(reason.text)
         } else if context.isBlocked(queue.key.topic) {
             counts.blocker = .diskQuota
         } else if queue.mayRefuse, counts.pending > 0 || queue.exceedsLimit(adding: 1, bytes: 1) {

@@ -25,7 +25,7 @@ package final class QueueManager: QueueService {
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
     let streams: StreamDispatcher
-    let mover: PendingMover
+    let pending: PendingMover
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -47,24 +47,21 @@ package final class QueueManager: QueueService {
             context: context, scheduler: scheduler, registry: registry, log: log, lifecycle: lifecycle)
         router = MessageRouter(context, registry)
         writer = MessageWriter(context: context, registry: registry, log: log, scanner: scanner)
-        mover = PendingMover(context: context, log: log, writer: writer)
-        lists = PendingListMover(
+        let mover = Mover(
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
-            writer: writer)
-        deadLetters = DeadLetterMover(
-            context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
-            lifecycle: lifecycle, router: router, writer: writer, mover: mover, lists: lists)
+            lifecycle: lifecycle, router: router, writer: writer)
+        lists = PendingListMover(mover)
+        pending = PendingMover(mover, DelayedExchanges(mover: mover, lists: lists))
+        deadLetters = DeadLetterMover(mover, pending: pending, lists: lists)
         dispatcher = Dispatcher(
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
             scanner: scanner, lifecycle: lifecycle, deadLetters: deadLetters)
         streams = StreamDispatcher(context: context, scheduler: scheduler, registry: registry, reader: reader, log: log)
-        let exchanges = DelayedExchanges(
-            context: context, registry: registry, log: log, router: router, writer: writer, mover: mover, lists: lists)
-        delays = DelayScheduler(context: context, mover: mover, exchanges: exchanges)
-        halfMessages = HalfMessageStore(context: context, log: log, mover: mover)
-        checker = HalfMessageChecker(context: context, log: log, mover: mover, store: halfMessages)
-        orphans = OrphanSweeper(context: context, mover: mover, delays: delays, store: halfMessages)
-        subscriptions = SubscriptionManager(context: context, log: log, writer: writer)
+        delays = DelayScheduler(context: context, mover: pending)
+        halfMessages = HalfMessageStore(context: context, log: log, mover: pending)
+        checker = HalfMessageChecker(context: context, log: log, mover: pending, store: halfMessages)
+        orphans = OrphanSweeper(context: context, mover: pending, delays: delays, store: halfMessages)
+        subscriptions = SubscriptionManager(mover)
     }
 
     /// False once leadership has ended. The manager then refuses requests, and ignores all other calls.
@@ -172,7 +169,7 @@ package final class QueueManager: QueueService {
 
     /// Whether the messages in internal queues need work.
     private var hasPendingWork: Bool {
-        halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue || mover.retries.isDue
+        halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue || pending.retries.isDue
     }
 
     /// Whether work is left for which this turn has budget.
@@ -196,7 +193,7 @@ package final class QueueManager: QueueService {
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }
         if orphans.isDue { orphans.serve() }
-        if mover.retries.isDue { mover.retries.serve(mover) }
+        if pending.retries.isDue { pending.retries.serve(pending) }
         if halfMessages.meter.isDue { halfMessages.meter.serve(halfMessages.allQueues) }
         if subscriptions.hasWork { subscriptions.serve() }
         scheduler.admitBlocked()

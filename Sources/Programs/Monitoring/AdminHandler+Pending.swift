@@ -16,12 +16,10 @@ extension AdminHandler {
         ]
     }
 
-    /// Names of the topics that refuse a pending message now, and the reasons. Only the leader knows any.
-    private func refusals(_ counts: PendingCounts) -> [(topic: ByteString, reason: BrokerError)] {
-        guard replica.isLeader, counts.delayed > 0 else { return [] }
-        return counts.refusingTopics.filter { $0.until > hub.now }.compactMap { topic in
-            broker.name(ofTopic: topic.number).map { ($0, topic.reason) }
-        }
+    /// Topics and exchanges whose due messages are postponed now. Only the leader knows any.
+    private func postponements(_ counts: PendingCounts) -> [Postponement] {
+        replica.isLeader && counts.delayed > 0
+            ? replica.queueEnvironment.postponements.filter { $0.until > hub.now } : []
     }
 
     var pendingAlarms: [Alarm] {
@@ -45,20 +43,20 @@ extension AdminHandler {
                 "\(counts.open.grouped) half messages are open, so the users with the most may be refused new ones.",
                 "Run 'holdfast half list', and start the producers of the groups that it lists.")
         }
-        for (topic, reason) in refusals(counts) {
-            raise(
-                .pendingMessageRefused, "Topic '\(topic)' is refusing a delayed or committed message: \(reason).",
-                "Change the topic's settings with 'holdfast topic configure'. The message is kept and will be retried "
-                    + "within an hour.", about: .init(kind: .topic, name: topic))
-        }
-        if replica.isLeader, counts.delayed > 0, let late = replica.queueEnvironment.postponingExchange,
-            late.until > hub.now
-        {
-            raise(
-                .delayedMessageWaits,
-                "A due message of exchange '\(late.name.name.escaped)' is blocked because \(late.reason.rawValue).",
-                "Fix the cause. The message is kept and will be retried within an hour.",
-                about: .init(exchange: late.name))
+        for late in postponements(counts) {
+            let reason = late.obstacle.text
+            let promise = "The message is kept and will be retried within an hour."
+            if let name = late.exchange {
+                raise(
+                    .delayedMessageWaits,
+                    "A due message of exchange '\(name.name.escaped)' is blocked because \(reason).",
+                    "Fix the cause. " + promise, about: .init(exchange: name))
+            } else if let topic = broker.name(ofTopic: late.topic) {
+                raise(
+                    .pendingMessageRefused, "Topic '\(topic)' is refusing a delayed or committed message: \(reason).",
+                    "Change the topic's settings with 'holdfast topic configure'. " + promise,
+                    about: .init(kind: .topic, name: topic))
+            }
         }
         return alarms
     }
@@ -75,7 +73,8 @@ extension AdminHandler {
             "holdfast_half_messages_oldest_open_seconds", "age of the oldest open half message",
             age.converted(from: .milliseconds, to: .seconds))
         page.gauge(
-            "holdfast_pending_refusing_topics", "topics rejecting a delayed or half message", refusals(counts).count)
+            "holdfast_pending_refusing_topics", "topics rejecting a delayed or half message",
+            postponements(counts).count { $0.exchange == nil && broker.hasTopic($0.topic) })
         let events = counts.events
         for (name, help, count) in [
             ("delayed_messages_released", "delayed messages released to their topic", events.released),

@@ -81,7 +81,7 @@ package struct EventLogger {
         case .diverted(let target, let problem):
             logger.warning(
                 "dead letters moved to the fallback queue",
-                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": event.count])
+                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.text, "count": event.count])
         case .alarm(let alarm):
             logger.warning("a queue needs attention", ["queue": name, "vhost": host, "reason": "it " + alarm.text])
         }

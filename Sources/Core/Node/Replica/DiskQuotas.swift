@@ -45,6 +45,8 @@ package final class DiskQuotas {
     /// Quotas of which more than a quarter is used, each with the bytes that are left. Only those of administrators
     /// name a topic.
     private(set) var nearlyUsedQuotas: [(owner: Principal, topic: UInt32?, room: Int)] = []
+    /// Counts the changes of the blocked owners and topics.
+    package private(set) var changes: UInt64 = 0
     /// Number of AMQP publishes and transactions that a blocked queue has refused.
     package var refusals: UInt64 = 0
     /// Size of the half messages, by sender. The leader's queues count it, because the broker does not know it.
@@ -119,6 +121,8 @@ package final class DiskQuotas {
         guard settings.replication.minimumFreeBytes > 0, settings.replication.spaceInterval > .zero,
             settings.enforcesDiskQuotas
         else { return }
+        let wasBlocked = (blockedOwners, largeTopics)
+        defer { if wasBlocked != (blockedOwners, largeTopics) { changes += 1 } }
         // Read the free space as soon as writes are unblocked. Otherwise the waiting writes would be checked against
         // quotas from the time when the disk was low.
         let isUnblocked = wereWritesBlocked && !diskSpace.areWritesBlocked

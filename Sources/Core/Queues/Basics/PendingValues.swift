@@ -147,13 +147,19 @@ package struct PendingEvents: Equatable, Sendable {
     package internal(set) var unreadable: UInt64 = 0
 }
 
-/// A topic that has refused a delayed or committed message, which still waits.
-package struct RefusingTopic: Equatable, Sendable {
-    package let number: UInt32
+/// A topic or a delayed exchange whose due message is postponed.
+package struct Postponement: Equatable, Sendable {
+    /// Nil if the message is for `topic`.
+    package let exchange: QueueName?
+    package let topic: UInt32
     /// Reason for the latest refusal.
-    package let reason: BrokerError
+    package let obstacle: Obstacle
     /// Time by which each refused message has been tried again.
     package let until: Instant
+
+    func isFor(_ envelope: PendingEnvelope) -> Bool {
+        exchange == envelope.exchange && (exchange != nil || topic == envelope.target.topic)
+    }
 }
 
 /// Numbers of the messages in the internal queues, by the entries that this node has applied.
@@ -166,14 +172,11 @@ package struct PendingCounts: Equatable, Sendable {
     /// it may be the time of a later message.
     package private(set) var oldestOpen: Int64?
     package let events: PendingEvents
-    /// Topics that have refused a message while this node was the leader. An entry stays after its time `until`.
-    package let refusingTopics: [RefusingTopic]
 
     package init(_ broker: Broker, _ environment: QueueEnvironment) {
         func count(_ key: PartitionKey?) -> Int64 { key.map { broker.size(ofTopic: $0.topic).records } ?? 0 }
         let openKey = broker.internalQueue(named: InternalQueueName.open)
         events = environment.pendingEvents
-        refusingTopics = environment.refusingTopics
         open = count(openKey)
         parked = count(broker.internalQueue(named: InternalQueueName.parked))
         delayed = broker.internalQueues.reduce(-open - parked) { $0 + count(PartitionKey(queue: $1)) }

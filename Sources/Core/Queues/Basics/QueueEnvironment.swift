@@ -27,9 +27,8 @@ package final class QueueEnvironment {
     /// Called with a warning about a subscription, at most once a second.
     package var onSubscriptionWarning: ((String) -> Void)?
     var pendingEvents = PendingEvents()
-    var refusingTopics: [RefusingTopic] = []
-    /// Delayed exchange that has postponed a due message, and the time by which that message has been tried again.
-    package internal(set) var postponingExchange: (name: QueueName, reason: UnroutedReason, until: Instant)?
+    /// Targets that have refused a message while this node was the leader. An entry stays after its time `until`.
+    package internal(set) var postponements: [Postponement] = []
 
     package init(clock: any Clock, entropy: any Entropy, format: any ProtocolProperties.Type) {
         self.clock = clock

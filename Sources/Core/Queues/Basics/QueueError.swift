@@ -161,7 +161,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .tooManyMessagesInTransaction(let limit): "a transaction may add at most \(limit) messages to queues"
         case .tooManyQueuesInTransaction(let limit): "a transaction may publish to at most \(limit) queues"
         case .full(let name): "\(QueueResource.queue(name)) is full; nothing was committed"
-        case .lowDisk: UnroutedReason.lowDisk.rawValue
+        case .lowDisk: Obstacle.lowDisk.text
         case .notEnoughReplicas: "fewer nodes are reachable than min.insync.replicas requires; nothing was committed"
         case .notEnoughReplicasAfterCommit:
             "the transaction is committed, but has fewer copies than min.insync.replicas requires"

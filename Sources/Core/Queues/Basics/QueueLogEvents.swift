@@ -2,26 +2,6 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Reason why a dead letter does not reach the queues of its dead-letter exchange.
-package enum UnroutedReason: String, Sendable {
-    case noExchange = "the message has exceeded the delivery limit, and the queue has no dead-letter exchange"
-    case missingExchange = "the dead-letter exchange does not exist"
-    case noRoute = "the dead-letter exchange has no route for the message"
-    case targetFull = "the target queue is full"
-    case cycle = "the message has been in the target queue before, and nobody has rejected it since"
-    case denied = "an access rule forbids the dead-letter exchange or the target queue"
-    case tooCostly = "the message is too costly to route, would get too many copies, or has passed 100 queues"
-    case headersTooLarge = "the headers do not fit into a frame"
-    case unreadable = "the Kafka record cannot be converted; the body is its batch"
-    case lowDisk = "disks are low on space"
-    case overRateQuota = "the user has exceeded the rate quota producer_byte_rate"
-    case tooLarge = "the message is larger than max-request-bytes allows"
-    case noDeadLetterQueue = "the queue dlq.<queue> is full or cannot be created"
-    case noDelayQueue = "the delay queue is being created"
-    case noPendingList = "the pending list of a full queue is being created"
-    case targetBlocked = "the target queue exceeds its disk quota, or an open transaction has the message's id"
-}
-
 /// An event that concerns the messages of a queue, for the operator's log.
 package struct QueueLogEvent: Sendable {
     package enum Kind: Equatable, Sendable {
@@ -29,7 +9,7 @@ package struct QueueLogEvent: Sendable {
         /// Replies or broadcasts have reached no queue, because their listeners are gone.
         case noListener
         /// The messages have gone to the queue with this name, usually `dlq.<queue>`.
-        case diverted(to: ByteString, UnroutedReason)
+        case diverted(to: ByteString, Obstacle)
         case alarm(QueueAlarm)
 
         fileprivate var isAlarm: Bool { if case .alarm = self { true } else { false } }
@@ -45,7 +25,7 @@ package struct QueueLogEvent: Sendable {
 package enum QueueAlarm: Equatable, Sendable {
     /// Consumers keep requeuing the message at this offset, and no delivery limit has stopped that.
     case failingMessage(offset: Int64)
-    case deadLettersWait(UnroutedReason)
+    case deadLettersWait(Obstacle)
     /// The queue is full, and the first message of its pending list does not move.
     case lacksRoom
 
@@ -53,7 +33,7 @@ package enum QueueAlarm: Equatable, Sendable {
     package var text: String {
         switch self {
         case .failingMessage(let offset): "has a message at offset \(offset) that consumers keep returning"
-        case .deadLettersWait(let reason): "has pending dead letters because \(reason.rawValue)"
+        case .deadLettersWait(let reason): "has pending dead letters because \(reason.text)"
         case .lacksRoom: "is full, and confirmed messages are waiting for room in it"
         }
     }

@@ -36,6 +36,9 @@ struct DeadLetter {
     /// Cost of decoding or encoding the properties once, in `Steps`.
     var codingSteps: Int { Steps.coding(properties.attributes, bytes: message.properties.count) }
 
+    /// User whose rate quota pays: the one who has rejected or published the message, or else the queue's user.
+    func payer(in queue: LeaderQueue) -> ByteString { history.payer.isEmpty ? queue.user : history.payer }
+
     /// Records that the message leaves `queue`, and addresses it to the queue's dead-letter exchange. `time` is in
     /// milliseconds since 1970.
     mutating func leave(_ queue: LeaderQueue, _ reason: DeadLetterReason, time: Int64) {
@@ -65,7 +68,7 @@ struct DeadLetter {
     }
 
     /// Records why the message goes to `dlq.<queue>`.
-    mutating func divert(_ reason: UnroutedReason) {
+    mutating func divert(_ reason: Obstacle) {
         refusedBy = []
         guard isAnnotated else { return }
         properties.record(reason)

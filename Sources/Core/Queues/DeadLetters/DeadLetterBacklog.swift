@@ -2,11 +2,6 @@ import HoldfastBytes
 
 /// Messages of one queue that are neither ready nor unacked, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {
-    /// Time that the first message may wait before the queue's alarm is raised.
-    private static let alarmDelay = Duration.seconds(10)
-    /// Minimum and maximum time between two attempts to move the first message.
-    private static let retryDelay = Duration.milliseconds(20)...Duration.seconds(1)
-
     /// Whether this backlog is for messages that have expired or exceeded a length limit. Such messages may wait for a
     /// long time, so a queue keeps all other dead letters in a second backlog.
     let isForLimits: Bool
@@ -15,10 +10,8 @@ final class DeadLetterBacklog {
     private(set) var count: Int64 = 0
     /// Total size of the messages' bodies, in bytes.
     private(set) var bytes: Int64 = 0
-    /// Reason why the first message waits, and the time when it began to wait.
-    private var blocked: (reason: UnroutedReason, since: Instant)?
-    /// Earliest time for the next attempt to move the first message.
-    var retryAt = Instant.zero
+    /// Obstacle for which the first message waits.
+    var hold: Hold?
 
     init(isForLimits: Bool) { self.isForLimits = isForLimits }
 
@@ -39,20 +32,8 @@ final class DeadLetterBacklog {
     func removeFirst(bytes size: Int) {
         count = count - 1
         bytes = bytes - Int64(size)
-        blocked = nil
+        hold = nil
         runs[0].offsets.removeFirst()
         if runs[0].offsets.isEmpty { runs.removeFirst() }
-    }
-
-    /// Delays the next attempt. The longer the first message waits, the rarer the attempts are.
-    func backOff(for reason: UnroutedReason, now: Instant) {
-        let since = blocked?.since ?? now
-        blocked = (reason, since)
-        retryAt = now + min(max((now - since) / 2, Self.retryDelay.lowerBound), Self.retryDelay.upperBound)
-    }
-
-    /// Reason why the first message waits; nil unless it has waited long enough for an alarm.
-    func alarmReason(now: Instant) -> UnroutedReason? {
-        blocked.flatMap { now - $0.since >= Self.alarmDelay ? $0.reason : nil }
     }
 }

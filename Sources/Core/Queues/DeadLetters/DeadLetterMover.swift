@@ -21,47 +21,27 @@ final class Redrive {
     }
 }
 
-/// Moves dead letters to other queues, and back again. One log entry both stores the copies and settles the original.
-final class DeadLetterMover {
+/// Moves dead letters to other queues, and back again.
+final class DeadLetterMover: Moving {
     /// Maximum number of times that a message is dead-lettered in a row without a consumer rejecting it.
     private static let maximumHops = 100
     /// Maximum number of full queues in a row that pass a refused message on. All that happens in one turn.
     private static let maximumRefusals = 4
 
     private enum Decision {
-        /// Store the dead letter in these queues. The `UnroutedReason` is nil unless the target is `dlq.<queue>`.
-        case store(DeadLetter, in: [LeaderQueue], UnroutedReason?)
+        /// Store the dead letter in these queues. The `Obstacle` is nil unless the target is `dlq.<queue>`.
+        case store(DeadLetter, in: [LeaderQueue], Obstacle?)
         case drop(DropReason)
-        case wait(UnroutedReason)
+        case wait(Obstacle)
     }
 
-    private let context: QueueContext
-    private let scheduler: QueueScheduler
-    private let monitor: QueueMonitor
-    private let registry: QueueRegistry
-    private let reader: MessageReader
-    private let log: QueueLog
-    private let lifecycle: QueueLifecycle
-    private let router: MessageRouter
-    private let writer: MessageWriter
-    private let mover: PendingMover
+    let mover: Mover
+    private let pending: PendingMover
     private let lists: PendingListMover
 
-    init(
-        context: QueueContext, scheduler: QueueScheduler, monitor: QueueMonitor, registry: QueueRegistry,
-        reader: MessageReader, log: QueueLog, lifecycle: QueueLifecycle, router: MessageRouter,
-        writer: MessageWriter, mover: PendingMover, lists: PendingListMover
-    ) {
-        self.context = context
-        self.scheduler = scheduler
-        self.monitor = monitor
-        self.registry = registry
-        self.reader = reader
-        self.log = log
-        self.lifecycle = lifecycle
-        self.router = router
-        self.writer = writer
+    init(_ mover: Mover, pending: PendingMover, lists: PendingListMover) {
         self.mover = mover
+        self.pending = pending
         self.lists = lists
     }
 
@@ -96,12 +76,11 @@ final class DeadLetterMover {
     /// Tries to move the backlog's first message. Returns false if there is nothing to do now.
     private func moveFirst(of backlog: DeadLetterBacklog, _ queue: LeaderQueue) -> Bool {
         guard let (offset, reason) = backlog.first else { return false }
-        guard backlog.retryAt <= context.now else {
-            scheduler.schedule(queue, within: backlog.retryAt - context.now)
+        if let time = backlog.hold?.retryAt, time > context.now {
+            scheduler.schedule(queue, within: time - context.now)
             return false
         }
-        guard scheduler.mayPropose(for: queue) else { return false }
-        switch reader.lookUp(offset, in: queue) {
+        switch mover.lookUp(offset, in: queue) {
         case .pending: return false
         case .gap: backlog.removeFirst(bytes: 0)
         case .message(let stored):
@@ -109,7 +88,7 @@ final class DeadLetterMover {
             if let payer = backlog.firstPayer { letter.history.payer = payer }
             switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable) {
             case .wait(let unrouted):
-                backlog.backOff(for: unrouted, now: context.now)
+                backlog.hold = Hold(unrouted, after: backlog.hold, now: context.now)
                 return true
             case .drop(let drop):
                 log.countDrop(drop, in: queue)
@@ -117,7 +96,7 @@ final class DeadLetterMover {
             case .store(let letter, let targets, nil) where !letter.refusedBy.isEmpty:
                 passOn(stored, of: queue, as: letter, besides: targets, reason)
             case .store(let letter, let targets, let unrouted):
-                writer.move(stored, of: queue, as: accept(letter, of: queue, for: targets, unrouted), reason)
+                mover.move(stored, of: queue, as: accept(letter, of: queue, for: targets, unrouted), reason)
             }
             backlog.removeFirst(bytes: stored.message.body.count)
         }
@@ -138,7 +117,7 @@ final class DeadLetterMover {
             log.settle(queue.summary(of: stored).offset, in: queue)
             log.count(in: queue) { $0.dead += 1 }
         } else {
-            writer.move(stored, of: queue, as: publication, reason)
+            mover.move(stored, of: queue, as: publication, reason)
         }
         for full in letter.refusedBy { add(refused: refused, by: full) }
     }
@@ -182,7 +161,7 @@ final class DeadLetterMover {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
         }
         var targets = [LeaderQueue]()
-        var unrouted = isConverted ? UnroutedReason.headersTooLarge : .unreadable
+        var unrouted = isConverted ? Obstacle.headersTooLarge : .unreadable
         if reason != .undeliverable, letter.isAnnotated {
             (targets, unrouted) = route(&letter, of: queue, reason, mayWait: mayWait)
         }
@@ -215,10 +194,10 @@ final class DeadLetterMover {
         return admit(letter, of: queue, to: [fallback], unrouted)
     }
 
-    /// Finds the queues that accept a dead letter. If the list is empty, the `UnroutedReason` says why.
+    /// Finds the queues that accept a dead letter. If the list is empty, the `Obstacle` says why.
     private func route(
         _ letter: inout DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, mayWait: Bool
-    ) -> ([LeaderQueue], UnroutedReason) {
+    ) -> ([LeaderQueue], Obstacle) {
         guard let name = queue.settings.deadLetterExchange, !queue.restored.isCopy else { return ([], .noExchange) }
         if context.broker.isImporting(exchange: queue.name.sibling(name)) { return ([], .noRoute) }
         let exchange = context.broker.routing[queue.name.sibling(name)]
@@ -290,7 +269,7 @@ final class DeadLetterMover {
         } catch {
             guard case .missingDelayQueue(let name) = error else { throw error }
             // A command would seal the pending entry, which may have only a part of a publish.
-            log.whenStored { [mover] in if $0 { _ = mover.key(of: name) } }
+            log.whenStored { [pending] in if $0 { _ = pending.key(of: name) } }
             if mayWait { throw error }
             return try DelayedCopies(exchanges, delay: milliseconds, of: nil, history, context)
         }
@@ -302,36 +281,26 @@ final class DeadLetterMover {
 
     /// Checks a dead letter like a client's publish: its size, the free disk space and the rate quota.
     private func admit(
-        _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: UnroutedReason?
+        _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: Obstacle?
     ) -> Decision {
         if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
-        if !log.hasSpaceForMoves { return .wait(.lowDisk) }
-        if context.diskQuotas.isExceeded, !context.blockedQueues(of: targets.map(\.id), letter.delayed).isEmpty {
-            return .wait(.lowDisk)
-        }
-        if chargeRateQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overRateQuota) }
-        return .store(letter, in: targets, unrouted)
+        let topics = targets.map(\.key.topic) + (letter.delayed.map { [$0.queue.topic] } ?? [])
+        return mover.obstacle(to: topics, payer: letter.payer(in: queue)).map(Decision.wait)
+            ?? .store(letter, in: targets, unrouted)
     }
 
     /// Counts a dead letter that is about to be stored, and charges it to a rate quota. Returns its publication.
     private func accept(
-        _ letter: DeadLetter, of queue: LeaderQueue, for targets: [LeaderQueue], _ unrouted: UnroutedReason?
+        _ letter: DeadLetter, of queue: LeaderQueue, for targets: [LeaderQueue], _ unrouted: Obstacle?
     ) -> Publication {
         var letter = letter
         letter.history.copies *= UInt32(targets.count + letter.refusedBy.count)
         let publication = address(letter, to: targets)
-        _ = chargeRateQuota(bytes: publication.chargedBytes, for: letter, of: queue)
+        mover.charge(publication.chargedBytes, to: letter.payer(in: queue))
         queue.traffic.counters.deadLettered += 1
         lists.onDeadLetter(of: queue, bytes: letter.message.body.count, to: targets)
-        if let unrouted { monitor.onDiverted(from: queue, to: targets[0], unrouted) }
+        if let unrouted { mover.monitor.onDiverted(from: queue, to: targets[0], unrouted) }
         return publication
-    }
-
-    /// Charges `bytes` to the rate quota of the user who has rejected or published the message, or else to that of the
-    /// queue's user. Returns the throttle time, in milliseconds.
-    private func chargeRateQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
-        let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
-        return user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
     }
 
     /// Finds the queue `dlq.<queue>`, for dead letters that have no other target. If that queue is missing, begins to
@@ -344,13 +313,13 @@ final class DeadLetterMover {
             if log.changing.contains(name) { return nil }
             if let found = registry.queue(named: name) {
                 if found.owner == nil { return found }
-            } else if !lifecycle.isTakenByTopic(name) {
-                guard log.hasSpaceForMoves, lifecycle.hasCapacity(for: declaration) else { return nil }
+            } else if !mover.lifecycle.isTakenByTopic(name) {
+                guard log.hasSpaceForMoves, mover.lifecycle.hasCapacity(for: declaration) else { return nil }
                 scheduler.beginOwnCommand()
-                lifecycle.create(declaration) { [scheduler] result in
+                mover.lifecycle.create(declaration) { [scheduler] result in
                     scheduler.endOwnCommand()
                     guard case .success = result else { return }
-                    for backlog in queue.backlogs { backlog.retryAt = .zero }
+                    for backlog in queue.backlogs { backlog.hold?.retryAt = .zero }
                     scheduler.markDue(queue)
                 }
                 return nil
@@ -372,8 +341,7 @@ final class DeadLetterMover {
             }
             return true
         }
-        guard scheduler.mayPropose(for: queue) else { return false }
-        switch reader.lookUp(offset, in: queue) {
+        switch mover.lookUp(offset, in: queue) {
         case .pending: return false
         case .gap(let offsets): log.skip(offsets, in: queue)
         case .message(let stored):
@@ -388,7 +356,7 @@ final class DeadLetterMover {
             else { return true }
             queue.messages.take(queue.summary(of: stored))
             queue.assigned.offsets.remove(offset)
-            writer.move(stored, of: queue, as: letter.publication(to: [target.id]), nil)
+            mover.move(stored, of: queue, as: letter.publication(to: [target.id]), nil)
             redrive.remaining -= 1
             redrive.moved += 1
         }

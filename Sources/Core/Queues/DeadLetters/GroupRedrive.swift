@@ -148,18 +148,12 @@ final class GroupRedrive {
         var move = QueueUpdate.Move(targets: Set(copies.map(\.key.topic)).sorted(), cause: .redrive)
         move.offsets.insert(entry.offsets)
         let log = manager.log
-        let time = manager.writer.arrivalTime
         log.inOwnEntry {
-            for (var record, key) in copies {
-                record.timestamp = time
-                log.append(record, id: nil, to: key)
-            }
+            for (record, key) in copies { manager.mover.append(record, to: key) }
             for (offsets, partition) in redeliveries { manager.redeliver(offsets, in: partition) }
             log.update(internal: source) { $0.moves = [move] }
         }
-        let bytes = copies.reduce(0) { $0 + $1.record.sizeInBatch }
-        request.charge(bytes: bytes)
-        context.charge(Steps.message * copies.count + Steps.copying(bytes))
+        request.charge(bytes: copies.reduce(0) { $0 + $1.record.sizeInBatch })
         isStoringRetries = !entry.retries.isEmpty
         log.whenStored { [self] _ in if context.isOpen { onApplied(entry) } }
     }
@@ -179,7 +173,7 @@ final class GroupRedrive {
 
     private func check(_ copy: Record, for key: PartitionKey) throws(SubscriptionError) {
         if context.areWritesBlocked || context.isBlocked(key.topic) { throw .lowDisk }
-        if let error = manager.topics.refusal(of: copy, at: key) { throw .refused(error) }
+        if let error = manager.mover.refusal(of: copy, at: key) { throw .refused(error) }
     }
 
     /// Continues after `entry` is applied. If a command just before it has deleted one of its target topics, the dead

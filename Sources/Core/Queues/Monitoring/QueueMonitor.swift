@@ -8,8 +8,8 @@ struct AlarmState {
     fileprivate(set) var current: QueueAlarm?
     /// Offset of a message that consumers keep requeuing; nil if there is none.
     fileprivate var failingOffset: Int64?
-    /// Whether the first message of the queue's pending list has waited long enough for an alarm.
-    var lacksRoom = false
+    /// Obstacle for which the first message of the queue's pending list waits.
+    var listHold: Hold?
     var hold = HoldState()
     /// Whether the `QueueSampler` has the queue.
     var isSampled = false
@@ -83,7 +83,7 @@ final class QueueMonitor {
 
     func onDeleting(_ queue: LeaderQueue) { unroutable.onDeleting(queue, context) }
 
-    func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: UnroutedReason) {
+    func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: Obstacle) {
         events.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
     }
 
@@ -96,12 +96,12 @@ final class QueueMonitor {
     func updateAlarm(of queue: LeaderQueue) {
         noticeTracker.onServed(queue, context)
         sampler.onServed(queue)
-        let mayRaise = queue.alarm.failingOffset != nil || queue.alarm.lacksRoom || !queue.backlogs.isEmpty
+        let mayRaise = queue.alarm.failingOffset != nil || queue.alarm.listHold != nil || !queue.backlogs.isEmpty
         guard queue.alarm.current != nil || mayRaise else { return }
         let now = context.now
-        let reason = queue.backlogs.lazy.compactMap { $0.alarmReason(now: now) }.first
+        let reason = queue.backlogs.lazy.compactMap { $0.hold?.alarm(now: now) }.first
         var alarm = reason.map(QueueAlarm.deadLettersWait) ?? queue.alarm.failingOffset.map(QueueAlarm.failingMessage)
-        if alarm == nil, queue.alarm.lacksRoom { alarm = .lacksRoom }
+        if alarm == nil, queue.alarm.listHold?.alarm(now: now) != nil { alarm = .lacksRoom }
         guard alarm != queue.alarm.current else { return }
         queue.alarm.current = alarm
         alarmed[queue.id] = alarm == nil ? nil : queue

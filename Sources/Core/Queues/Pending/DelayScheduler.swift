@@ -33,7 +33,7 @@ final class DelayScheduler {
         /// Remaining offsets and start time of the current *sweep*: a pass over the queue that retries postponed
         /// messages before their backoff is over. Nil between sweeps.
         var sweep: (offsets: Range<Int64>, since: Instant)?
-        /// Whether a `PendingMover.Obstacle` has gone, such as an exceeded disk quota. The sweep starts at least 250 ms
+        /// Whether a `Obstacle` has gone, such as an exceeded disk quota. The sweep starts at least 250 ms
         /// later, so that the entry of the last postponed message can be applied first.
         var needsSweep = false
         /// Earliest time for the next sweep.
@@ -59,7 +59,6 @@ final class DelayScheduler {
 
     private let context: QueueContext
     private let mover: PendingMover
-    let exchanges: DelayedExchanges
     private var queues: [DelayQueue] = []
     private var queueOfTopic: [UInt32: DelayQueue] = [:]
     private var owners: [Principal: Owner] = [:]
@@ -73,10 +72,9 @@ final class DelayScheduler {
     /// Whether a message may have become due, or a read has ended.
     var isDue = false
 
-    init(context: QueueContext, mover: PendingMover, exchanges: DelayedExchanges) {
+    init(context: QueueContext, mover: PendingMover) {
         self.context = context
         self.mover = mover
-        self.exchanges = exchanges
     }
 
     func close() {
@@ -229,9 +227,6 @@ final class DelayScheduler {
     }
 
     private func release(_ message: PendingMessage, of queue: InternalQueue, isEarly: Bool = false) -> Bool {
-        if let name = message.envelope.exchange {
-            return exchanges.release(message, of: queue, by: name, isEarly: isEarly)
-        }
         let result = mover.release(message, of: queue, isEarly: isEarly)
         if result == .stored { context.environment.pendingEvents.released += 1 }
         return result != .waiting

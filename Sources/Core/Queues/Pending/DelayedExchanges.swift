@@ -6,108 +6,14 @@ import HoldfastRecords
 /// Routes the due messages of delayed exchanges, with the limits, permissions and rate quota of a publish. The copy for
 /// a full queue goes to its pending list. Any other message that a client would get back with a nack or an error is
 /// postponed.
-final class DelayedExchanges {
-    private let context: QueueContext
-    private let registry: QueueRegistry
-    private let log: QueueLog
-    private let router: MessageRouter
-    private let writer: MessageWriter
-    private let mover: PendingMover
-    private let lists: PendingListMover
-
-    init(
-        context: QueueContext, registry: QueueRegistry, log: QueueLog,
-        router: MessageRouter, writer: MessageWriter, mover: PendingMover, lists: PendingListMover
-    ) {
-        self.context = context
-        self.registry = registry
-        self.log = log
-        self.router = router
-        self.writer = writer
-        self.mover = mover
-        self.lists = lists
-    }
-
-    /// Drops a message before its time if its exchange is deleted. That is only for a lack of space: an application
-    /// may declare the exchange again.
-    func dropIfOrphaned(_ message: PendingMessage, of queue: InternalQueue) {
-        guard let name = message.envelope.exchange, context.broker.routing[name] == nil else { return }
-        log.countUnroutable(nil, at: name, from: nil)
-        mover.settle(message, of: queue)
-    }
-
-    /// Stores, postpones or drops a due message, in the entry that settles it. Returns false if it must be tried again.
-    /// With `isEarly`, a postponed message is tried before its time. It stays in its queue if it gets no further.
-    func release(_ message: PendingMessage, of queue: InternalQueue, by exchange: QueueName, isEarly: Bool) -> Bool {
-        guard context.broker.virtualHosts[exchange.host]?.createdAt == message.envelope.hostCreatedAt else {
-            log.countDrop(.deleted, at: exchange)
-            mover.settle(message, of: queue)
-            return true
-        }
-        // The exchange was deleted and is imported again. It may still lack bindings.
-        if context.broker.isImporting(exchange: exchange) { return false }
-        var record = message.record
-        var envelope = message.envelope
-        var refusals = UInt8.zero
-        if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
-        if !envelope.fullQueues.isEmpty {
-            let quotas = diskQuotas(blocking: envelope)
-            if isEarly, quotas.count == envelope.fullQueues.count {
-                for quota in quotas { mover.note(quota, in: queue.key) }
-                return true
-            }
-            // Most transactions end soon, so the wait for one stays below 10 seconds.
-            if quotas.isEmpty { refusals = min(refusals, 3) }
-        }
-        let backoff = min(1_000 << Int64(refusals), PendingMover.maximumBackoff)
-        guard let next = mover.key(of: mover.delayQueue(within: backoff, for: message, of: queue)) else { return false }
-        do {
-            if let reason = try store(record, by: exchange, &envelope) {
-                if reason == .noPendingList { return false }
-                let stays = isEarly && reason != .targetBlocked
-                let until = context.now + .milliseconds(stays ? backoff / 2 : backoff) + .seconds(3)
-                if until > context.environment.postponingExchange?.until ?? .zero {
-                    context.environment.postponingExchange = (exchange, reason, until)
-                }
-                if stays, reason == .overRateQuota { return false }
-                for obstacle in obstacles(of: envelope, reason) { mover.note(obstacle, in: stays ? queue.key : next) }
-                if stays { return true }
-                envelope.event = .age(milliseconds: backoff, refusals: refusals + 1)
-                record.headers.append(envelope.header)
-                mover.postponed.onAdded(envelope, to: next, context)
-                mover.append(record, to: next, timestamp: mover.arrivalTime)
-                context.environment.pendingEvents.refusals += 1
-            } else if isEarly, !mover.hasObstacles {
-                context.environment.postponingExchange = nil
-            }
-            mover.settle(message, of: queue)
-        } catch {
-            mover.setAside(record.offset, of: queue)
-        }
-        return true
-    }
-
-    private func obstacles(of envelope: PendingEnvelope, _ reason: UnroutedReason) -> [PendingMover.Obstacle] {
-        switch reason {
-        case .targetBlocked: diskQuotas(blocking: envelope)
-        case .overRateQuota: [.rateQuota]
-        default: [.route(changedAt: context.broker.routing.changedAt)]
-        }
-    }
-
-    /// The disk quotas that keep a message from its `fullQueues`.
-    private func diskQuotas(blocking envelope: PendingEnvelope) -> [PendingMover.Obstacle] {
-        let sender = context.broker.owner(ofRecordsIn: envelope.target.topic) ?? .cluster
-        context.charge(envelope.fullQueues.count)
-        let topics = envelope.fullQueues.compactMap { UInt32(exactly: $0) }
-        return topics.filter { !context.diskQuotas.allowMove(to: $0, from: sender) }
-            .map { .diskQuota(topic: $0, sender: sender) }
-    }
+struct DelayedExchanges: Moving {
+    let mover: Mover
+    let lists: PendingListMover
 
     /// Adds a message to its queues, and leaves room for `record` in the entry. Returns the reason if some queues must
     /// get the message later. Updates `envelope.fullQueues`.
-    private func store(_ record: Record, by name: QueueName, _ envelope: inout PendingEnvelope) throws(DecodeError)
-        -> UnroutedReason?
+    func store(_ record: Record, by name: QueueName, _ envelope: inout PendingEnvelope) throws(DecodeError)
+        -> Obstacle?
     {
         let full = envelope.fullQueues
         let isGone = { [self] in registry.queue($0) == nil || router.isBeingDeleted($0) }
@@ -122,8 +28,6 @@ final class DelayedExchanges {
         publication.time = IDTime(acknowledgedAt: envelope.acknowledgedAt)
         context.charge(Steps.request + 3 * Steps.coding(properties.attributes, bytes: message.properties.count))
         context.charge(Steps.decoding(bytes: stored.count) / 4 + Steps.message * full.count)
-        log.ensureCapacity(for: record.sizeInBatch)
-        if context.broker.isImporting(exchange: name) { return .noRoute }
         if full.isEmpty, let exchange = context.broker.routing[name] {
             let extraKeys = history.ignoresExtraKeys ? [] : properties.extraRoutingKeys ?? []
             let found = router.targets(
@@ -152,7 +56,7 @@ final class DelayedExchanges {
         if count > 1 {
             let isExcessive = router.excessiveWork(for: publication, copies: copies) != nil
             if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
-            if charge(0, to: history.payer) > 0 { return .overRateQuota }
+            if mover.charge(0, to: history.payer) > 0 { return .overRateQuota }
         }
         let sender = context.broker.owner(ofRecordsIn: envelope.target.topic) ?? .cluster
         let bytes = record.sizeInBatch + 8 * count
@@ -162,13 +66,13 @@ final class DelayedExchanges {
     private func store(
         _ given: Publication, _ history: MessageHistory, from sender: Principal, besides bytes: Int,
         full: inout [QueueID]
-    ) -> UnroutedReason? {
+    ) -> Obstacle? {
         var publication = given
         var filter = DuplicateFilter()
         var ids = [NewID?]()
         var duplicates = [QueueID]()
         var waiting = [QueueID]()
-        var lacksList = false
+        var obstacle = Obstacle.undecidedID
         publication.queues = []
         for queue in given.queues.compactMap(registry.queue) {
             // A dead letter is never a duplicate.
@@ -176,32 +80,25 @@ final class DelayedExchanges {
             case .duplicate: duplicates.append(queue.id)
             case .undecided: waiting.append(queue.id)
             case .new(.some) where !context.leader.hasRoomForIDs(in: UInt32(queue.id)): waiting.append(queue.id)
-            case .new where !context.diskQuotas.allowMove(to: UInt32(queue.id), from: sender): waiting.append(queue.id)
+            case .new where !context.diskQuotas.allowMove(to: UInt32(queue.id), from: sender):
+                waiting.append(queue.id)
+                obstacle = .diskQuota
             case .new(let id):
                 guard let entrance = lists.entrance(to: queue, bytes: given.message.body.count) else {
-                    lacksList = true
-                    continue
+                    return .noPendingList
                 }
                 publication.queues.append(entrance.id)
                 ids.append(id)
             }
         }
-        if lacksList { return .noPendingList }
         let total = publication.byteCount + (waiting.isEmpty ? 0 : bytes)
-        if total > context.settings.maximumQueueEntryBytes { return .targetBlocked }
+        if total > context.settings.maximumQueueEntryBytes { return waiting.isEmpty ? .tooLarge : obstacle }
         log.ensureCapacity(for: total)
         for queue in duplicates { log.addDuplicate(in: UInt32(queue)) }
         writer.store(publication, ids: ids)
         // The publish has paid for the last copy.
-        _ = charge(max(publication.chargedBytes - (waiting.isEmpty ? publication.size : 0), 0), to: history.payer)
+        mover.charge(max(publication.chargedBytes - (waiting.isEmpty ? publication.size : 0), 0), to: history.payer)
         full = waiting
-        guard waiting.isEmpty else { return .targetBlocked }
-        context.environment.pendingEvents.released += 1
-        return nil
-    }
-
-    /// Charges a user's rate quota. Returns the throttle time, in milliseconds.
-    private func charge(_ bytes: Int, to user: ByteString) -> Int {
-        user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
+        return waiting.isEmpty ? nil : obstacle
     }
 }

@@ -238,7 +238,7 @@ final class HalfMessageChecker {
         copy.headers.removeAll { header in fields.contains { $0.0 == header.name } }
         copy.headers += fields.map { RecordHeader(name: $0.0, value: ByteSlice($0.1)) }
         if let topic, context.broker.refusal(of: copy, at: topic) == nil {
-            mover.append(copy, to: topic, timestamp: mover.arrivalTime)
+            mover.append(copy, to: topic)
         }
         return true
     }

@@ -64,10 +64,7 @@ final class OrphanSweeper {
             case .pending: return
             case .gap, .invalid, .failed: break
             case .message(let message):
-                delays.exchanges.dropIfOrphaned(message, of: queue)
-                if mover.dropIfOrphaned(offset, of: queue, target: message.envelope.target) {
-                    store.recount(message, of: queue)
-                }
+                if mover.dropIfOrphaned(message, of: queue, isDue: false) { store.recount(message, of: queue) }
             }
             next = offset + 1
         }

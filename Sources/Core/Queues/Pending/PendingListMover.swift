@@ -7,8 +7,6 @@ import HoldfastRecords
 struct PendingListState {
     /// Queue for which the messages wait; nil unless this queue is a pending list.
     var target: QueueID?
-    /// Time since which the first message of this list has had no room.
-    fileprivate var blockedSince: Instant?
     /// Dead letters of this queue that this leader has put into pending lists, by list.
     var deadLetters: [QueueID: MessageVolume] = [:]
 }
@@ -17,32 +15,12 @@ struct PendingListState {
 ///
 /// A pending list is a `LeaderQueue` without settings and consumers. So it shares a message's bytes with other queues,
 /// and its messages take no memory. Permissions, rate quota and deduplication apply when a message enters the list.
-final class PendingListMover {
-    /// Time that the first message may wait before its target's alarm is raised.
-    private static let alarmDelay = Duration.seconds(10)
-
-    private let context: QueueContext
-    private let scheduler: QueueScheduler
-    private let monitor: QueueMonitor
-    private let registry: QueueRegistry
-    private let reader: MessageReader
-    private let log: QueueLog
-    private let writer: MessageWriter
+final class PendingListMover: Moving {
+    let mover: Mover
     /// Queues whose list is declared in the log, and not applied yet.
     private var declaring: Set<QueueID> = []
 
-    init(
-        context: QueueContext, scheduler: QueueScheduler, monitor: QueueMonitor, registry: QueueRegistry,
-        reader: MessageReader, log: QueueLog, writer: MessageWriter
-    ) {
-        self.context = context
-        self.scheduler = scheduler
-        self.monitor = monitor
-        self.registry = registry
-        self.reader = reader
-        self.log = log
-        self.writer = writer
-    }
+    init(_ mover: Mover) { self.mover = mover }
 
     // MARK: Entering
 
@@ -90,8 +68,8 @@ final class PendingListMover {
     func serve(_ list: LeaderQueue) {
         guard !list.isDeleted else { return }
         registry.refresh(list)
-        reader.finishRead(of: list)
-        defer { reader.releasePermit(of: list) }
+        mover.reader.finishRead(of: list)
+        defer { mover.reader.releasePermit(of: list) }
         guard let target = list.pendingList.target.flatMap(registry.queue),
             !registry.router.deleting.contains(target.id)
         else {
@@ -99,29 +77,27 @@ final class PendingListMover {
         }
         registry.updatePolicy(of: target)
         registry.refresh(target)
-        while moveFirst(of: list, to: target) { list.pendingList.blockedSince = nil }
-        if list.messages.ready.isEmpty { reader.evict(list) }
-        let waited = list.pendingList.blockedSince.map { context.now - $0 }
-        if let waited, waited < Self.alarmDelay {
-            scheduler.schedule(list, within: Self.alarmDelay - waited)
+        while moveFirst(of: list, to: target) { target.alarm.listHold = nil }
+        if list.messages.ready.isEmpty { mover.reader.evict(list) }
+        if let hold = target.alarm.listHold, hold.alarm(now: context.now) == nil {
+            scheduler.schedule(list, within: hold.since + Hold.alarmDelay - context.now)
         }
-        target.alarm.lacksRoom = waited ?? .zero >= Self.alarmDelay
-        monitor.updateAlarm(of: target)
+        mover.monitor.updateAlarm(of: target)
     }
 
     /// Tries to move the list's first message. Returns false if there is nothing to do now.
     private func moveFirst(of list: LeaderQueue, to target: LeaderQueue) -> Bool {
-        guard let offset = list.messages.ready.first, scheduler.mayPropose(for: list) else { return false }
+        guard let offset = list.messages.ready.first else { return false }
         guard log.hasSpaceForMoves else {
             scheduler.scheduleRetry(list)
             return false
         }
-        switch reader.lookUp(offset, in: list) {
+        switch mover.lookUp(offset, in: list) {
         case .pending: return false
         case .gap(let offsets): log.skip(offsets, in: list)
         case .message(let stored):
             guard hasRoom(in: target, bytes: stored.message.body.count) else {
-                list.pendingList.blockedSince = list.pendingList.blockedSince ?? context.now
+                target.alarm.listHold = Hold(.targetFull, after: target.alarm.listHold, now: context.now)
                 return false
             }
             let letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
@@ -129,7 +105,7 @@ final class PendingListMover {
             var publication = letter.publication(to: [target.id])
             publication.history = stored.history
             list.messages.take(list.summary(of: stored))
-            writer.move(stored, of: list, as: publication, nil)
+            mover.move(stored, of: list, as: publication, nil)
             if let source = letter.history.origin.flatMap({ registry.queue(named: target.name.sibling($0.queue)) }),
                 let before = source.pendingList.deadLetters[list.id]
             {

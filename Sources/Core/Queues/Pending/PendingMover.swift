@@ -6,13 +6,11 @@ import HoldfastRecords
 /// Moves delayed messages and the half messages of RocketMQ transactions out of the internal queues in which they wait.
 /// A message goes to its *target* partition when it is due or committed, or to another internal queue to wait longer.
 ///
-/// One log entry both stores the copy and *settles* (removes) the original. So a failover neither loses nor duplicates
-/// the message. If the target refuses it, the message is *postponed*:
+/// If the target refuses the message, it is *postponed*:
 /// 1. A delayed message for `orders` is due, but the topic's owner is over its disk quota.
 /// 2. The message moves to a delay queue, and is tried again after 1 second, then 2, 4 and so on, up to an hour.
-/// 3. The mover remembers the quota as an `Obstacle`. When the quota has room, `DelayScheduler` tries the message
-///    early.
-final class PendingMover {
+/// 3. When the quota has room again, `DelayScheduler` tries the message early.
+final class PendingMover: Moving {
     /// Result of `release`.
     enum Release {
         /// The message is in its target, or is a duplicate of one that is.
@@ -25,40 +23,24 @@ final class PendingMover {
         case waiting
     }
 
-    /// Reason why a message was postponed. The leader checks these from memory, without reading the messages again.
-    enum Obstacle: Equatable {
-        /// A disk quota keeps the messages of `sender` out of `topic`.
-        case diskQuota(topic: UInt32, sender: Principal)
-        /// No binding matched the message. That may change when `RoutingTable.changedAt` no longer has this value.
-        case route(changedAt: UInt64)
-        /// The publisher was over its rate quota. This passes by itself, so it always counts as ended.
-        case rateQuota
-    }
+    /// Maximum number of targets that have an alarm.
+    private static let maximumAlarms = 10
 
-    /// Maximum number of obstacles that are kept for one delay queue.
-    private static let maximumObstacles = 32
-    /// Longest wait before a refused message is tried again, in milliseconds.
-    static let maximumBackoff: Int64 = 3_600_000
-    /// Maximum number of topics that the alarm `pending-message-refused` is raised for.
-    private static let maximumRefusingTopics = 10
-
-    private let context: QueueContext
-    private let log: QueueLog
-    private let writer: MessageWriter
+    let mover: Mover
+    private let exchanges: DelayedExchanges
     /// Internal queues whose declaration is in the log and not applied yet.
     private var declaring: Set<ByteString> = []
     /// Step count of the event loop's work budget at which `mayContinue` becomes false.
     private var stepLimit = 0
-    /// Reasons why the messages in each delay queue were postponed, by the topic number of that queue.
-    private var obstacles: [UInt32: [Obstacle]] = [:]
+    /// Reasons why the messages in each delay queue were postponed, each with its `version`, by topic number.
+    private var obstacles: [UInt32: [(obstacle: Obstacle, version: UInt64)]] = [:]
     var postponed = PostponedCounts()
     let retries: RetryCounter
 
-    init(context: QueueContext, log: QueueLog, writer: MessageWriter) {
-        self.context = context
-        self.log = log
-        self.writer = writer
-        retries = RetryCounter(context: context)
+    init(_ mover: Mover, _ exchanges: DelayedExchanges) {
+        self.mover = mover
+        self.exchanges = exchanges
+        retries = RetryCounter(context: mover.context)
     }
 
     /// Timestamp for a record that is stored now, in milliseconds since 1970.
@@ -99,98 +81,109 @@ final class PendingMover {
         context.broker.delayQueue(within: milliseconds, of: sender(of: message, in: queue))
     }
 
-    var hasObstacles: Bool { !obstacles.isEmpty }
-
-    /// Remembers why a message in the delay queue `key` is postponed.
-    func note(_ obstacle: Obstacle, in key: PartitionKey) {
-        let known = obstacles[key.topic] ?? []
-        guard known.count < Self.maximumObstacles, !known.contains(obstacle) else { return }
-        obstacles[key.topic] = known + [obstacle]
+    /// A number that changes when the obstacle may have ended; nil if only time tells.
+    private func version(of obstacle: Obstacle) -> UInt64? {
+        switch obstacle {
+        case .diskQuota: context.diskQuotas.changes
+        case .overRateQuota: UInt64(context.budget.turn)
+        case .refused, .undecidedID: nil
+        default: context.broker.routing.changedAt
+        }
     }
 
     /// Forgets those obstacles of a delay queue that may be gone, such as a disk quota that has room again. Returns
     /// true if there was one, so that the queue's postponed messages are worth another try.
     func removeEndedObstacles(of key: PartitionKey) -> Bool {
         guard let known = obstacles[key.topic] else { return false }
-        context.charge(known.count)
-        let lasting = known.filter { obstacle in
-            switch obstacle {
-            case .diskQuota(let topic, let sender): !context.diskQuotas.allowMove(to: topic, from: sender)
-            case .route(let changedAt): changedAt == context.broker.routing.changedAt
-            case .rateQuota: false
-            }
-        }
+        let lasting = known.filter { $0.version == version(of: $0.obstacle) }
         obstacles[key.topic] = lasting.isEmpty ? nil : lasting
         return lasting.count < known.count
     }
 
     /// Moves a message to its target, or postpones it if the target refuses it. The caller has checked `hasSpace`.
-    /// `isEarly` is true for a postponed message whose backoff is not over. If refused again, it stays where it is.
+    /// `isEarly` is true for a postponed message whose backoff is not over. It stays where it is if it gets no further.
     func release(_ message: PendingMessage, of queue: InternalQueue, isEarly: Bool = false) -> Release {
-        if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
-        let lacksQuota =
-            context.diskQuotas.isExceeded
-            && !context.diskQuotas.allowMove(to: message.envelope.target.topic, from: sender(of: message, in: queue))
-        let reason = lacksQuota ? nil : store(message, of: queue)
-        guard lacksQuota || reason != nil else {
-            retries.onMoved(message, from: queue)
+        var envelope = message.envelope
+        if dropIfOrphaned(message, of: queue, isDue: true) { return .dropped }
+        var refusals = UInt8.zero
+        if case .age(_, let count) = envelope.event { refusals = min(count, 32) }
+        // Most transactions end soon, so the wait for one stays below 10 seconds.
+        let waits = [refusals, min(refusals, 3)].map { Hold.backoff(afterRefusals: $0, in: 1_000...3_600_000) }
+        let next = { [self] (wait: Int64) in key(of: delayQueue(within: wait, for: message, of: queue)) }
+        // An exchange may store some copies and postpone the others, so the delay queue must exist beforehand.
+        if let exchange = envelope.exchange,
+            context.broker.isImporting(exchange: exchange) || waits.map(next).contains(nil)
+        {
+            return .waiting
+        }
+        log.ensureCapacity(for: message.record.sizeInBatch)
+        let found: Obstacle?
+        do {
+            found = try store(message, of: queue, &envelope)
+        } catch {
+            setAside(message.record.offset, of: queue)
+            return .dropped
+        }
+        guard let obstacle = found else {
+            settle(message, of: queue)
+            if isEarly, obstacles.isEmpty { context.environment.postponements.removeAll { $0.isFor(envelope) } }
             return .stored
         }
-        let quota = Obstacle.diskQuota(topic: message.envelope.target.topic, sender: sender(of: message, in: queue))
-        if isEarly {
-            if lacksQuota { note(quota, in: queue.key) }
-            return .postponed
-        }
-        var refusals: UInt8 = 0
-        if case .age(_, let count) = message.envelope.event { refusals = min(count, 32) }
-        // Most transactions end soon, so the wait for one stays below 10 seconds.
-        if reason == .originalInTransaction { refusals = min(refusals, 3) }
-        let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
-        let event = PendingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
-        let next = delayQueue(within: backoff, for: message, of: queue)
-        guard requeue(message, of: queue, to: next, event) else { return .waiting }
-        if lacksQuota, let key = key(of: next) { note(quota, in: key) }
+        let wait = waits[obstacle == .undecidedID ? 1 : 0]
+        let stays = isEarly && envelope.fullQueues == message.envelope.fullQueues
+        guard obstacle != .noPendingList, let key = stays ? queue.key : next(wait) else { return .waiting }
+        note(obstacle, of: envelope, in: key, for: .milliseconds(stays ? wait / 2 : wait))
+        if stays { return obstacle == .overRateQuota ? .waiting : .postponed }
+        envelope.event = .age(milliseconds: wait, refusals: refusals + 1)
+        requeue(message, of: queue, to: key, envelope)
         context.environment.pendingEvents.refusals += 1
-        // Raise no alarm for a disk quota, which has its own, or for a transaction, which ends by itself.
-        guard let reason, reason != .originalInTransaction else { return .postponed }
-        noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
         return .postponed
     }
 
-    /// Moves a message to its target, or only settles it if the target has its message id already. Returns nil in both
-    /// cases, and otherwise the reason for the refusal.
-    private func store(_ message: PendingMessage, of queue: InternalQueue) -> BrokerError? {
+    /// Remembers why a message in the delay queue `key` is postponed. Its alarm lasts until 3 seconds after the next
+    /// try. A disk quota has an alarm of its own, and a transaction ends by itself.
+    private func note(_ obstacle: Obstacle, of envelope: PendingEnvelope, in key: PartitionKey, for wait: Duration) {
+        if let version = version(of: obstacle), obstacles[key.topic]?.contains(where: { $0.0 == obstacle }) != true {
+            obstacles[key.topic, default: []].append((obstacle, version))
+        }
+        if obstacle == .diskQuota || obstacle == .undecidedID { return }
+        var all = context.environment.postponements.filter { $0.until > context.now }
+        let until = max(context.now + wait + .seconds(3), all.first { $0.isFor(envelope) }?.until ?? .zero)
+        all.removeAll { $0.isFor(envelope) }
+        all.append(
+            Postponement(exchange: envelope.exchange, topic: envelope.target.topic, obstacle: obstacle, until: until))
+        context.environment.postponements = all.suffix(Self.maximumAlarms)
+    }
+
+    /// Adds a message to its target, unless that has its id already. Returns the reason if the target refuses it.
+    private func store(_ message: PendingMessage, of queue: InternalQueue, _ envelope: inout PendingEnvelope)
+        throws(DecodeError) -> Obstacle?
+    {
         let record = message.record
-        let target = message.envelope.target
-        if let reason = context.broker.refusal(of: record, at: target) { return reason }
+        let target = envelope.target
+        if let exchange = envelope.exchange { return try exchanges.store(record, by: exchange, &envelope) }
+        if context.diskQuotas.isExceeded,
+            !context.diskQuotas.allowMove(to: target.topic, from: sender(of: message, in: queue))
+        {
+            return .diskQuota
+        }
+        if let reason = context.broker.refusal(of: record, at: target) { return .refused(reason) }
         let time = IDTime(acknowledgedAt: message.envelope.acknowledgedAt)
         let id = context.leader.idHasher(ofTopic: target.topic)?.digest(of: record).map { NewID($0, time: time) }
         // Charge for the hashing: an id that the broker generates covers the whole body.
         if id != nil { context.charge(4 * Steps.copying(record.sizeInBatch)) }
         var earlier: EarlierIDs = nil
         switch id.flatMap({ context.leader.original(of: $0, in: target.topic, earlier: &earlier) }) {
-        case .open: return .originalInTransaction
+        case .open: return .undecidedID
         case nil where id != nil && !context.leader.hasRoomForIDs(in: target.topic):
-            return .exhausted(.deduplication, limit: context.settings.dedupBytes, isQuota: false)
+            return .refused(.exhausted(.deduplication, limit: context.settings.dedupBytes, isQuota: false))
         // If the topic is deleted before this entry, the message ends with the topic's other messages.
-        case nil:
-            move(record, id: id, of: queue, to: target, timestamp: arrivalTime)
+        case nil: mover.append(record, id: id, to: target)
         case .committed, .accepted:
             context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
             log.addDuplicate(in: target.topic)
-            settle(record.offset, of: queue)
         }
         return nil
-    }
-
-    /// Records for the alarm that `topic` refuses a message. The alarm lasts until 3 seconds after the next try is due.
-    private func noteRefusal(by topic: UInt32, _ reason: BrokerError, backoff: Duration) {
-        var topics = context.environment.refusingTopics.filter { $0.until > context.now }
-        let position = topics.firstIndex { $0.number == topic }
-        let until = max(context.now + backoff + .seconds(3), position.map { topics[$0].until } ?? .zero)
-        let entry = RefusingTopic(number: topic, reason: reason, until: until)
-        if let position { topics[position] = entry } else { topics.append(entry) }
-        context.environment.refusingTopics = topics.suffix(Self.maximumRefusingTopics)
     }
 
     /// Moves a message to another internal queue. Returns false, and changes nothing, if that queue is missing.
@@ -198,29 +191,42 @@ final class PendingMover {
         _ message: PendingMessage, of queue: InternalQueue, to name: ByteString, _ event: PendingEnvelope.Event
     ) -> Bool {
         guard let key = key(of: name) else { return false }
-        var record = message.record
         var envelope = message.envelope
         envelope.event = event
-        record.headers.append(envelope.header)
-        postponed.onSettled(message, in: queue.key)
-        postponed.onAdded(envelope, to: key, context)
-        retries.onMoved(message, from: queue)
-        move(record, id: nil, of: queue, to: key, timestamp: arrivalTime)
+        log.ensureCapacity(for: message.record.sizeInBatch)
+        requeue(message, of: queue, to: key, envelope)
         return true
     }
 
-    private func move(_ record: Record, id: NewID?, of queue: InternalQueue, to key: PartitionKey, timestamp: Int64) {
-        log.ensureCapacity(for: record.sizeInBatch)
-        append(record, id: id, to: key, timestamp: timestamp)
-        settle(record.offset, of: queue)
+    private func requeue(
+        _ message: PendingMessage, of queue: InternalQueue, to key: PartitionKey, _ new: PendingEnvelope
+    ) {
+        var record = message.record
+        record.headers.append(new.header)
+        postponed.onAdded(new, to: key, context)
+        mover.append(record, to: key)
+        settle(message, of: queue)
     }
 
-    /// Adds a record to the next log entry. Unlike `move`, it does not start a new entry if that one is full.
-    func append(_ record: Record, id: NewID? = nil, to key: PartitionKey, timestamp: Int64) {
-        var record = record
-        record.timestamp = timestamp
-        context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
-        log.append(record, id: id, to: key)
+    /// Adds a record to the pending entry, even if that is full.
+    func append(_ record: Record, to key: PartitionKey) { mover.append(record, to: key) }
+
+    /// Drops a message if its target is deleted. Returns whether it has done so. An application may declare a delayed
+    /// exchange again, so only a lack of space, with `isDue` false, drops the messages of a deleted one.
+    func dropIfOrphaned(_ message: PendingMessage, of queue: InternalQueue, isDue: Bool) -> Bool {
+        let envelope = message.envelope
+        guard let exchange = envelope.exchange else {
+            return dropIfOrphaned(message.record.offset, of: queue, target: envelope.target)
+        }
+        if isDue, context.broker.virtualHosts[exchange.host]?.createdAt != envelope.hostCreatedAt {
+            log.countDrop(.deleted, at: exchange)
+        } else if !isDue, context.broker.routing[exchange] == nil {
+            log.countUnroutable(nil, at: exchange, from: nil)
+        } else {
+            return false
+        }
+        settle(message, of: queue)
+        return true
     }
 
     /// Drops a message if its topic is deleted. Returns whether it has done so.
@@ -232,8 +238,8 @@ final class PendingMover {
         return true
     }
 
-    /// Removes a message of a delayed exchange from its delay queue, and from the count of postponed messages.
-    func settle(_ message: PendingMessage, of queue: InternalQueue) {
+    private func settle(_ message: PendingMessage, of queue: InternalQueue) {
+        retries.onMoved(message, from: queue)
         postponed.onSettled(message, in: queue.key)
         settle(message.record.offset, of: queue)
     }

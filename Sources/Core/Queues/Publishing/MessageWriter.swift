@@ -142,17 +142,4 @@ final class MessageWriter {
             log.append(record, id: nil, to: delayed.queue)
         }
     }
-
-    // MARK: Moving
-
-    /// Stores the copies of a message in queues, and settles the original in the same log entry. `reason` is nil for a
-    /// redrive, and for a move from a pending list into its queue.
-    func move(_ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, _ reason: DeadLetterReason?)
-    {
-        log.ensureCapacity(for: publication.byteCount)
-        store(publication)
-        var targets = publication.queues.map { UInt32($0) }
-        if let delayed = publication.delayed { targets.append(delayed.queue.topic) }
-        log.settle(moved: queue.summary(of: stored), in: queue, to: targets, reason)
-    }
 }

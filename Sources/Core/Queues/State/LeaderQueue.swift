@@ -129,7 +129,7 @@ final class LeaderQueue {
             expiry = ExpiryState()
             expiringAtOnce = MessageVolume()
         }
-        for backlog in backlogs { backlog.retryAt = .zero }
+        for backlog in backlogs { backlog.hold?.retryAt = .zero }
         return true
     }
 

@@ -19,13 +19,6 @@ package struct GroupTopics {
         return PartitionKey(topic: topic, partition: 0)
     }
 
-    /// Reason why a copy cannot be stored; nil if it can.
-    func refusal(of copy: Record, at key: PartitionKey) -> BrokerError? {
-        let size = RecordBatchHeader.size + copy.sizeInBatch
-        let limit = context.settings.maximumProposalBytes
-        return size > limit ? .messageTooLarge(size: size, limit: limit) : context.broker.refusal(of: copy, at: key)
-    }
-
     /// Creates the topic if it is missing, and otherwise adds its missing sources.
     func prepare(
         _ name: ByteString, forCopyFrom origin: ByteString, group: ByteString, by user: Principal,

@@ -111,7 +111,7 @@ final class SubscribedPartition {
     var scanOffset: Int64? = 0
     var nextScan = Instant.zero
     /// The dead messages before `offset` could not be moved, and wait until `time`.
-    var deadRetry: (offset: Int64, time: Instant)?
+    var deadRetry: (offset: Int64, hold: Hold)?
 
     var isReading = false
     var nextRead = Instant.zero

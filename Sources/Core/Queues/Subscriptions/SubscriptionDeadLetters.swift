@@ -19,29 +19,20 @@ package enum DeadLetterHeader {
     package static let topicNumber: ByteString = "hf.topic"
 }
 
-/// Moves dead messages to `.DLQ.<group>`. One log entry both stores the copy and settles the original. A message that
-/// cannot be moved stays unsettled, and is tried again.
-final class SubscriptionDeadLetters {
-    private static let retryDelay = Duration.seconds(1)
+/// Moves dead messages to `.DLQ.<group>`. A message that cannot be moved stays unsettled, and is tried again.
+final class SubscriptionDeadLetters: Moving {
     /// Number of headers above which the copy is a placeholder. A redrive could not read many more.
     private static let maximumHeaders = 32_000
 
-    private let context: QueueContext
-    private let log: QueueLog
-    private let writer: MessageWriter
+    let mover: Mover
     private let agenda: SubscriptionAgenda
     private let ledger: AttemptLedger
     private let cache: BatchCache
     /// Topics whose creation or new source is in the log and not applied yet.
     private var changing: Set<ByteString> = []
 
-    init(
-        context: QueueContext, log: QueueLog, writer: MessageWriter, agenda: SubscriptionAgenda,
-        ledger: AttemptLedger, cache: BatchCache
-    ) {
-        self.context = context
-        self.log = log
-        self.writer = writer
+    init(_ mover: Mover, agenda: SubscriptionAgenda, ledger: AttemptLedger, cache: BatchCache) {
+        self.mover = mover
         self.agenda = agenda
         self.ledger = ledger
         self.cache = cache
@@ -59,17 +50,19 @@ final class SubscriptionDeadLetters {
         if let retry = partition.deadRetry {
             // A pass ends before the next one begins, so that refused messages cannot hide the later ones.
             guard partition.dead.first(from: retry.offset) == nil else { return moveAll(of: partition) }
-            guard retry.time <= context.now else { return agenda.wake(partition, at: retry.time) }
-            partition.deadRetry = nil
+            guard retry.hold.retryAt <= context.now else { return agenda.wake(partition, at: retry.hold.retryAt) }
+            partition.deadRetry?.offset = 0
         }
         moveAll(of: partition)
     }
 
     private func moveAll(of partition: SubscribedPartition) {
         // Retention may be the only way to more space, so the messages that it waits for are moved in any case.
-        let end = lacksSpace(for: partition) ? partition.expiring.upperBound : .max
-        guard partition.dead.first(from: partition.deadRetry?.offset ?? 0) ?? 0 < end else {
-            return postpone(before: .max, in: partition, "disks are low on space")
+        let topic = context.broker.topicNumber(named: Subscription.deadLetterTopic(ofGroup: partition.owner.group))
+        let lack = mover.obstacle(to: topic.map { [$0] } ?? [])
+        let end = lack == nil ? .max : partition.expiring.upperBound
+        if let lack, partition.dead.first(from: partition.deadRetry?.offset ?? 0) ?? 0 >= end {
+            return postpone(before: .max, in: partition, lack)
         }
         guard let target = target(for: partition) else { return }
         var moved = OffsetRanges()
@@ -83,9 +76,9 @@ final class SubscriptionDeadLetters {
                 break
             }
             // Retention must not wait for one user's rate quota.
-            if offset >= partition.expiring.upperBound, charge(0, to: partition.payer(of: offset)) > 0 {
+            if offset >= partition.expiring.upperBound, charge(0, at: offset, in: partition) > 0 {
                 context.charge(Steps.message)
-                postpone(before: offset + 1, in: partition, "the user's rate quota for producing is used up")
+                postpone(before: offset + 1, in: partition, .overRateQuota)
             } else {
                 guard let batch = cache.batch(at: offset, for: partition) else { break }
                 if move(offset, in: batch, of: partition, to: target) { moved.insert(offset..<offset + 1) }
@@ -95,13 +88,6 @@ final class SubscriptionDeadLetters {
         }
         if moved.isEmpty { return }
         log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
-    }
-
-    /// Whether the disks have no reserve left, or the dead-letter topic is blocked by its owner's disk quota.
-    private func lacksSpace(for partition: SubscribedPartition) -> Bool {
-        guard log.hasSpaceForMoves, context.diskQuotas.isExceeded else { return !log.hasSpaceForMoves }
-        let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
-        return context.broker.topicNumber(named: name).map(context.isBlocked) ?? false
     }
 
     /// Finds the dead-letter topic. If it is missing or lacks the partition's topic as a source, begins to change that,
@@ -116,23 +102,27 @@ final class SubscriptionDeadLetters {
         topics.prepare(name, forCopyFrom: origin, group: partition.owner.group, by: user) { [self] result in
             changing.remove(name)
             if case .success = result { agenda.markDue(partition) }
-            if case .failure(.objection(let reason)) = result { postpone(before: .max, in: partition, reason) }
-            if case .failure(.refused(let error)) = result { postpone(before: .max, in: partition, "\(error)") }
+            if case .failure(.objection(let reason)) = result {
+                postpone(before: .max, in: partition, .objection(reason))
+            }
+            if case .failure(.refused(let error)) = result { postpone(before: .max, in: partition, .refused(error)) }
         }
         return nil
     }
 
-    /// Charges a user's rate quota for producing. Returns the throttle time, in milliseconds.
-    private func charge(_ bytes: Int, to user: Principal) -> Int {
-        user == .cluster ? 0 : context.environment.policy?.chargeProduce(bytes, to: user.name) ?? 0
+    @discardableResult private func charge(_ bytes: Int, at offset: Int64, in partition: SubscribedPartition) -> Int {
+        let user = partition.payer(of: offset)
+        return mover.charge(bytes, to: user == .cluster ? "" : user.name)
     }
 
-    private func postpone(before offset: Int64, in partition: SubscribedPartition, _ problem: String) {
-        let time = context.now + Self.retryDelay + .microseconds(100 * partition.dead.count)
-        partition.deadRetry = (offset, time)
-        partition.counts.deadLetterProblem = problem
-        agenda.wake(partition, at: time)
-        agenda.warn(partition.owner, "dead letters are pending because they cannot be stored: \(problem)")
+    private func postpone(before offset: Int64, in partition: SubscribedPartition, _ obstacle: Obstacle) {
+        // Each pass reads all dead messages, so many of them lengthen the backoff.
+        var hold = Hold(obstacle, after: partition.deadRetry?.hold, now: context.now)
+        hold.retryAt = hold.retryAt + .microseconds(100 * partition.dead.count)
+        partition.deadRetry = (offset, hold)
+        partition.counts.deadLetterProblem = obstacle.text
+        agenda.wake(partition, at: hold.retryAt)
+        agenda.warn(partition.owner, "dead letters are pending because they cannot be stored: \(obstacle.text)")
     }
 
     /// Adds the copy of a message to the log. Returns false if there is nothing to copy, or the target refuses it.
@@ -150,15 +140,15 @@ final class SubscriptionDeadLetters {
         }
         let record = copy(position, of: batch, attempt, partition)
         let size = RecordBatchHeader.size + record.sizeInBatch
-        context.charge(2 * Steps.queue + 4 * record.headers.count + Steps.copying(size))
-        if let error = topics.refusal(of: record, at: target) {
-            postpone(before: offset + 1, in: partition, "\(error)")
+        context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(size))
+        if let error = mover.refusal(of: record, at: target) {
+            postpone(before: offset + 1, in: partition, .refused(error))
             return false
         }
-        _ = charge(size, to: partition.payer(of: offset))
+        charge(size, at: offset, in: partition)
         for index in partition.rejections.indices { partition.rejections[index].offsets.remove(offset) }
         log.ensureCapacity(for: size)
-        log.append(record, id: nil, to: target)
+        mover.append(record, to: target)
         log.update(partition) { step in
             if step.moves.last?.targets != [target.topic] { step.moves.append(.init(targets: [target.topic])) }
             step.moves[step.moves.count - 1].offsets.insert(attempt.offsets)
@@ -199,7 +189,6 @@ final class SubscriptionDeadLetters {
         if origin != nil { added.removeAll { place.contains($0.0) } }
         record.headers.removeAll { header in added.contains { $0.0 == header.name } }
         record.headers += added.map { RecordHeader(name: $0, value: ByteSlice($1)) }
-        record.timestamp = writer.arrivalTime
         return record
     }
 

@@ -16,7 +16,7 @@ package final class SubscriptionManager {
 
     let context: QueueContext
     let log: QueueLog
-    let writer: MessageWriter
+    let mover: Mover
     let agenda: SubscriptionAgenda
     let ledger: AttemptLedger
     let starter: SubscriptionStarter
@@ -41,17 +41,16 @@ package final class SubscriptionManager {
     /// Id up to which `sweep` has loaded all subscriptions.
     private var sweptID: UInt64 = 0
 
-    init(context: QueueContext, log: QueueLog, writer: MessageWriter) {
-        self.context = context
-        self.log = log
-        self.writer = writer
+    init(_ mover: Mover) {
+        self.mover = mover
+        context = mover.context
+        log = mover.log
         agenda = SubscriptionAgenda(context)
-        ledger = AttemptLedger(context: context, log: log, writer: writer, agenda: agenda)
+        ledger = AttemptLedger(context: context, log: log, writer: mover.writer, agenda: agenda)
         starter = SubscriptionStarter(context: context, log: log, agenda: agenda)
         cache = BatchCache(context, agenda)
         dispatcher = TakeDispatcher(context: context, log: log, agenda: agenda, ledger: ledger, cache: cache)
-        deadLetters = SubscriptionDeadLetters(
-            context: context, log: log, writer: writer, agenda: agenda, ledger: ledger, cache: cache)
+        deadLetters = SubscriptionDeadLetters(mover, agenda: agenda, ledger: ledger, cache: cache)
     }
 
     package var topics: GroupTopics { GroupTopics(context: context, log: log) }

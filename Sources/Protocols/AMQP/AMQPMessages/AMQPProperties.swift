@@ -131,8 +131,8 @@ package struct AMQPProperties: ProtocolProperties {
         return false
     }
 
-    package mutating func record(_ reason: UnroutedReason) {
-        decoded.headers?[Self.unroutedHeader] = .text(ByteString(reason.rawValue))
+    package mutating func record(_ reason: Obstacle) {
+        decoded.headers?[Self.unroutedHeader] = .text(ByteString(reason.text))
         encodeIfFitting()
     }
 
