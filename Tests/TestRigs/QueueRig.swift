@@ -161,6 +161,13 @@ final class QueueRig {
         cluster.settle()
     }
 
+    /// Moves at most `limit` messages of a queue.
+    func move(_ queue: ByteString, to destination: Transfer.Destination = .origin, limit: Int = 9) throws
+        -> TransferResult
+    {
+        try ask { $0.transfer(from: name(queue), Transfer(to: destination, limit: limit), $1) }
+    }
+
     func exists(_ queue: ByteString) throws -> Bool { try manager.report(of: name(queue)) != nil }
 
     func report(_ queue: ByteString) throws -> QueueReport { try #require(try manager.report(of: name(queue))) }
@@ -182,7 +189,7 @@ extension Delivery {
         get throws {
             let all: [Obstacle] = [
                 .noExchange, .missingExchange, .noRoute, .targetFull, .cycle, .denied, .tooCostly, .headersTooLarge,
-                .unreadable, .diskQuota,
+                .unreadable, .diskQuota, .rejected, .noBinding,
             ]
             let text = try headers?["x-dlq-reason"]?.text?.description
             return all.first { $0.text == text }
@@ -198,4 +205,8 @@ extension FieldTable {
         arguments["x-dead-letter-routing-key"] = .text(target)
         return arguments
     }
+}
+
+extension TransferResult {
+    var counts: (moved: Int, left: Int) { (moved, left) }
 }

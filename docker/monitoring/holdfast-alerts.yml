@@ -186,15 +186,20 @@ groups:
         expr: |
           max by (job, vhost, queue) (holdfast_queue_ready{queue!~"holdfast.spool.+"}) > 0
           and max by (job, vhost, queue) (holdfast_queue_consumers) == 0
+          unless max by (job, vhost, queue) (holdfast_queue_ready + holdfast_queue_unacked - holdfast_queue_spare) == 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has messages and no consumer"
-          description: "Start a consumer. 'holdfast queue redrive' moves dead letters back to their queue."
+          description: >-
+            Start a consumer. 'holdfast queue redrive' returns dead letters. For the error queue of a framework, use
+            'holdfast queue move'; 'holdfast queue describe' shows the whole command.
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessageNotAcked
-        expr: max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds{queue!~"holdfast.spool.+"}) > 900
+        expr: |
+          max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds{queue!~"holdfast.spool.+"}) > 900
+          unless max by (job, vhost, queue) (holdfast_queue_ready + holdfast_queue_unacked - holdfast_queue_spare) == 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -25,6 +25,8 @@ package struct LevelRules: Sendable {
     package var hidesUndelivered: Bool { level >= .second }
     /// Whether a queue remembers that it has got the messages of a backup.
     package var remembersRestores: Bool { level >= .second }
+    /// Whether queues keep the messages that have no other place to go (`SpareMessages`).
+    package var keepsSpareMessages: Bool { level >= .second }
 }
 
 extension ClusterLevel {
@@ -36,6 +38,7 @@ extension ClusterLevel {
             (.second, "ACLs for subnets"), (.second, "sealed RocketMQ secrets"), (.second, "revoked web sessions"),
             (.second, "detection of damage to the newest entries"),
             (.second, "defaults that keep unread records and the positions of groups"),
+            (.second, "keeping of rejected and unroutable messages"),
         ]
         return all.filter { self < $0.level && $0.level <= target }.map(\.gain)
     }

@@ -72,6 +72,8 @@ package struct NodeSettings: Sendable {
     package var storesVirtualHosts = true
     /// Whether stalled queues, and drops from a forwarder's queues, are reported to the operator.
     package var reportsQueueNotices = true
+    /// Whether rejected and unroutable messages are kept while there is room (`SpareMessages`).
+    package var keepsSpareMessages = true
 
     package init() {}
 

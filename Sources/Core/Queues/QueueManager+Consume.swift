@@ -148,14 +148,20 @@ extension QueueManager {
         }
     }
 
-    /// Moves at most `limit` ready dead letters back to their source queues. A message stays if its source queue is
-    /// unknown, deleted or full. `reply` is called when the moves are committed.
-    package func redrive(_ name: QueueName, limit: Int, _ reply: @escaping QueueReply<RedriveCounts>) {
-        log.perform(on: [name], reply) { [self] () throws(QueueError) in
+    /// Moves or deletes ready messages of a queue. `reply` is called when that is committed.
+    package func transfer(
+        from name: QueueName, _ request: Transfer, permit: RequestPermit? = nil,
+        _ reply: @escaping QueueReply<TransferResult>
+    ) {
+        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: 0)
-            try queue.refuseInStream("redrive")
-            if !log.hasSpaceForMoves { throw .lowDisk }
-            dispatcher.enqueue(.redrive(Redrive(limit: limit, end: queue.messages.end, reply)), for: queue)
+            try queue.refuseInStream("removing single messages")
+            if case .queue(let target) = request.destination, try registry.existing(queue: target, for: 0).owner != nil
+            {
+                throw .locked(target)
+            }
+            if request.destination != .nowhere, !log.hasSpaceForMoves { throw .lowDisk }
+            dispatcher.enqueue(.transfer(RunningTransfer(request, end: queue.messages.end, reply)), for: queue)
         }
     }
 }

@@ -11,12 +11,15 @@ extension QueueManager {
             return shown.prefix(limit).map { notice($0.name, $0.messages.ready.count) }
         }
         return monitor.noticeTracker.notices(limit: limit, context)
-            + reported(monitor.sampler.growingQueues, as: QueueNotice.growingQueue)
+            + monitor.spares.notices(limit: limit, context)
+            + reported(
+                monitor.sampler.growingQueues.filter { !context.broker.isOnlySpare($0.key.topic) },
+                as: QueueNotice.growingQueue)
             + reported(monitor.sampler.outgrownQueues, as: QueueNotice.slowConsumers)
     }
 
-    /// Exchanges that have dropped or returned messages within `age`, or within five minutes. `isCut` says that there
-    /// may be more drops.
+    /// Exchanges that have dropped, returned or kept messages within `age`, or within five minutes. `isCut` says that
+    /// there may be more drops.
     package func unroutableDrops(within age: Duration? = nil) -> (drops: [UnroutableDrops], isCut: Bool) {
         (monitor.unroutable.recent(within: age, context), monitor.unroutable.isFull)
     }

@@ -113,9 +113,36 @@ extension QueueManager {
         return false
     }
 
-    /// Counts a published message that was dropped, because it reached no queue and did not return to its publisher.
-    package func countUnroutable(_ dropped: Publication, in host: ByteString, from client: UnroutableDrops.Publisher) {
-        log.countUnroutable(dropped.message, at: QueueName(host: host, name: dropped.exchange), from: client)
+    /// Chooses where an unroutable message is kept if it does not return to its publisher. The result is nil while a
+    /// queue is being created, which seals the pending entry.
+    package func spareCopy(
+        ofUnroutable publication: Publication, in host: ByteString, from sender: Principal, isConfirmed: Bool
+    ) -> SpareCopy? {
+        spares.copy(ofUnroutable: publication.message, in: host, from: sender, isConfirmed: isConfirmed)
+    }
+
+    /// Like `spareCopy(ofUnroutable:)`, for each of the message's queues that a disk quota blocks.
+    package func spareCopies(forBlockedQueuesOf publication: Publication) -> [SpareCopy]? {
+        let copies = blockedQueues(of: publication).compactMap { registry.queue(QueueID($0)) }.map {
+            spares.copy(of: publication.message, missing: $0)
+        }
+        return copies.allSatisfy { $0 != nil } ? copies.compactMap { $0 } : nil
+    }
+
+    /// Starts a new log entry unless the pending one has room for `bytes`.
+    package func ensureCapacity(for bytes: Int) { log.ensureCapacity(for: bytes) }
+
+    /// Keeps or drops a published message that has missed its queues, in the pending entry.
+    package func keep(
+        _ publication: Publication, as copy: SpareCopy, in host: ByteString, from client: UnroutableDrops.Publisher
+    ) {
+        if isOpen { spares.keep(publication, as: copy, in: host, from: client) }
+    }
+
+    /// Whether all queues of a transaction's message are deleted, or it had none.
+    package func isUnroutableNow(_ publication: Publication) -> Bool {
+        publication.delayed == nil
+            && publication.queues.allSatisfy { registry.queue($0) == nil || router.isBeingDeleted($0) }
     }
 
     /// Notes a mandatory message that has reached no queue.

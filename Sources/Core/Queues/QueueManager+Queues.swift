@@ -175,7 +175,7 @@ extension QueueManager {
     /// Whether the queue has unsettled or pending messages, or will have some before a deletion is applied.
     private func hasMessages(_ queue: LeaderQueue) -> Bool {
         let end = context.proposedEndOffset(of: queue.key)
-        return !queue.messages.ready.isEmpty || queue.unacked.count > 0 || !queue.backlogs.isEmpty
+        return !queue.messages.ready.isEmpty || queue.unacked.count > 0 || queue.backlogs.contains { $0.kind != .spare }
             || queue.uncommitted.count > 0 || end ?? 0 > queue.messages.end || pendingCount(for: queue) > 0
     }
 

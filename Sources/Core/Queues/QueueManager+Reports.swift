@@ -17,6 +17,8 @@ package struct QueueReport: Sendable {
     package let deadLettersPending: Int
     /// Number of messages in the pending list, or postponed for this queue. They are neither ready nor unacked.
     package let pending: Int
+    /// Part of the ready and unacked messages that is spare.
+    package let spare: Int
     package let alarm: QueueAlarm?
     package let consumers: Int
     package let counters: QueueCounters
@@ -42,7 +44,7 @@ extension Replica {
             isStream: QueueSettings(queue.declaration.arguments).isStream,
             declaration: queue.declaration, isExclusive: queue.session != nil,
             ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersPending: 0,
-            pending: Int(broker.pendingCount(for: number)), alarm: nil,
+            pending: Int(broker.pendingCount(for: number)), spare: Int(queue.spare.offsets.count), alarm: nil,
             consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
             oldestMilliseconds: nil, policy: nil, isMuted: broker.isMuted(name), isRestoredCopy: queue.restored.isCopy)
     }
@@ -57,6 +59,9 @@ package struct QueueTotals: Sendable {
     package internal(set) var unackedInStreams = 0
     package internal(set) var deadLettersPending = 0
     package internal(set) var pending = 0
+    package internal(set) var spare = 0
+    /// Number of the queues with only spare messages, and of the ready messages in them.
+    package internal(set) var onlySpare = (queues: 0, ready: 0)
     package internal(set) var consumers = 0
     package internal(set) var counters = QueueCounters()
     package internal(set) var losses = QueueLosses()
@@ -149,6 +154,7 @@ extension QueueManager {
             declaration: queue.declaration, isExclusive: queue.owner != nil, ready: queue.counts.ready,
             unacked: queue.unacked.count + deadPending, deadLettersPending: deadPending,
             pending: Int(counts.pending),
+            spare: Int(context.broker.queue(ofTopic: queue.key.topic)?.spare.offsets.count ?? 0),
             alarm: queue.alarm.current,
             consumers: queue.consumers.count, counters: queue.traffic.counters,
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),

@@ -22,6 +22,7 @@ package final class QueueManager: QueueService {
     let router: MessageRouter
     let writer: MessageWriter
     let lists: PendingListMover
+    let spares: SpareKeeper
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
     let streams: StreamDispatcher
@@ -51,11 +52,13 @@ package final class QueueManager: QueueService {
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
             lifecycle: lifecycle, router: router, writer: writer)
         lists = PendingListMover(mover)
-        pending = PendingMover(mover, DelayedExchanges(mover: mover, lists: lists))
-        deadLetters = DeadLetterMover(mover, pending: pending, lists: lists)
+        spares = SpareKeeper(mover)
+        pending = PendingMover(mover, DelayedExchanges(mover: mover, lists: lists, spares: spares))
+        deadLetters = DeadLetterMover(mover, pending: pending, lists: lists, spares: spares)
         dispatcher = Dispatcher(
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
-            scanner: scanner, lifecycle: lifecycle, deadLetters: deadLetters)
+            scanner: scanner, lifecycle: lifecycle, deadLetters: deadLetters,
+            transfers: TransferMover(mover: mover, pending: pending))
         streams = StreamDispatcher(context: context, scheduler: scheduler, registry: registry, reader: reader, log: log)
         delays = DelayScheduler(context: context, mover: pending)
         halfMessages = HalfMessageStore(context: context, log: log, mover: pending)
@@ -100,6 +103,8 @@ package final class QueueManager: QueueService {
     package func prepareRetention(at key: PartitionKey, before offset: Int64) -> Int64 {
         subscriptions.prepareRetention(at: key, before: offset)
     }
+
+    package func limitSpareMessages(of queues: [SpareQueue], to room: Int64) { spares.limit(queues, to: room) }
 
     package func tick() {
         scheduler.tick()
@@ -164,7 +169,7 @@ package final class QueueManager: QueueService {
 
     private var hasQueueWork: Bool {
         scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
-            || subscriptions.hasWork
+            || subscriptions.hasWork || spares.hasWork
     }
 
     /// Whether the messages in internal queues need work.
@@ -189,6 +194,7 @@ package final class QueueManager: QueueService {
         lifecycle.deleteUnboundExchanges(steps: context.settings.replication.stepsPerTurn / 8)
         hostRemover.serve(steps: context.settings.replication.stepsPerTurn / 8)
         importer.serve(self)
+        spares.serve()
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }
         if delays.isDue { delays.serve() }

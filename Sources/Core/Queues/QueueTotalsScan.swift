@@ -39,6 +39,10 @@ package struct QueueTotalsScan {
         if queue.settings.isStream { totals.unackedInStreams += report.unacked }
         totals.deadLettersPending += report.deadLettersPending
         totals.pending += report.pending
+        totals.spare += report.spare
+        if manager.context.broker.isOnlySpare(report.number) {
+            totals.onlySpare = (totals.onlySpare.queues + 1, totals.onlySpare.ready + report.ready)
+        }
         totals.consumers += report.consumers
         totals.counters += report.counters
         totals.publishedPerSecond += report.publishedPerSecond

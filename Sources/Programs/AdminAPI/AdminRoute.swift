@@ -117,8 +117,10 @@ struct AdminRoute: Sendable {
         "/queue/declare": .post(.leaderThenApply, needs: .queues(.declareQueue)) { $0.queues.declare },
         "/queue/purge": .post(.leaderThenApply, needs: .queues(.purge)) { $0.queues.purge },
         "/queue/delete": .post(.leaderThenApply, needs: .queues(.deleteQueue)) { $0.queues.delete },
-        // A redrive writes to queues that the request does not name.
-        "/queue/redrive": .post(.leaderThenApply, needs: .administrator) { $0.queues.redrive },
+        "/queue/delete-messages": .post(.leaderThenApply, needs: .queues(.purge)) { $0.queues.deleteMessages },
+        "/queue/move": .post(.leaderThenApply, needs: .queues(.take), .moveTarget) { $0.queues.move },
+        // The permission to write is checked for each message, because the request does not name its target.
+        "/queue/redrive": .post(.leaderThenApply, needs: .queues(.take)) { $0.queues.redrive },
         "/queue/resume-expiry": .post(.leaderThenApply, needs: .administrator) { $0.queues.resumeExpiry },
 
         "/exchanges": .get(.leader, needs: .virtualHost) { $0.exchanges.list },

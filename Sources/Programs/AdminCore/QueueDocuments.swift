@@ -12,6 +12,7 @@ package protocol QueueStatistics {
     var unacked: Int { get }
     var deadLettersPending: Int { get }
     var pending: Int { get }
+    var spare: Int { get }
     var consumers: Int { get }
     var counters: QueueCounters { get }
     var losses: QueueLosses { get }
@@ -24,7 +25,7 @@ extension QueueStatistics {
     package func statistics<Fields: QueueStatisticFields>() -> Report<Fields> {
         [
             \.ready: ready, \.unacked: unacked, \.deadLettersPending: deadLettersPending,
-            \.pending: pending, \.consumers: consumers, \.publishedPerSecond: publishedPerSecond,
+            \.pending: pending, \.spare: spare, \.consumers: consumers, \.publishedPerSecond: publishedPerSecond,
             \.deliveredPerSecond: deliveredPerSecond, \.published: counters.published, \.delivered: counters.delivered,
             \.acked: counters.acked, \.redelivered: counters.redelivered, \.deadLettered: losses.dead,
             \.dropped: losses.droppedCount, \.drops: losses.dropped.json, \.oldestMilliseconds: oldestMilliseconds,

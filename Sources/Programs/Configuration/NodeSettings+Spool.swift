@@ -17,5 +17,6 @@ extension NodeSettings {
         stampsStoreTime = true
         storesVirtualHosts = false
         reportsQueueNotices = false
+        keepsSpareMessages = false
     }
 }

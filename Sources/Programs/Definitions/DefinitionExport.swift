@@ -150,10 +150,12 @@ extension Broker {
         return writer.response
     }
 
-    /// The queue of a topic, unless it is exclusive or named by the server.
+    /// The queue of a topic, unless it is exclusive, named by the server, or made only for spare messages.
     private func exportedQueue(_ number: UInt32) -> QueueDeclaration? {
-        queue(ofTopic: number).flatMap { $0.session != nil || $0.declaration.name.name.isReserved ? nil : $0 }?
-            .declaration
+        queue(ofTopic: number).flatMap {
+            $0.session != nil || $0.declaration.name.name.isReserved || isOnlySpare(number) ? nil : $0
+        }?
+        .declaration
     }
 
     private func exportAccess(_ hosts: [VirtualHost], cluster: String, _ writer: inout DefinitionWriter)

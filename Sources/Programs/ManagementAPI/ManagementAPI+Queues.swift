@@ -56,9 +56,13 @@ extension ManagementAPI {
         try list(call, isSingle: isSingle, isSingle ? Items([item(call.name)]) : visibleQueues(call, item))
     }
 
+    /// Queues with only spare messages are left out, because autoscalers and monitors would take them for a backlog.
     func visibleQueues(_ call: ManagementCall, _ item: @escaping (QueueName) -> Item?) -> Items {
         broker.queueCandidates.listItems { [self] number in
-            broker.queue(ofTopic: number).flatMap { call.sees($0.declaration.name) ? item($0.declaration.name) : nil }
+            if broker.isOnlySpare(number) { return nil }
+            return broker.queue(ofTopic: number).flatMap {
+                call.sees($0.declaration.name) ? item($0.declaration.name) : nil
+            }
         }
     }
 

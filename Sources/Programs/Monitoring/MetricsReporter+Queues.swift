@@ -56,6 +56,7 @@ extension MetricsPage {
         gauges("unacked", "messages held by consumers, or pending dead-lettering") { $0.unacked }
         gauges("dead_letters_pending", "messages pending dead-lettering") { $0.deadLettersPending }
         gauges("pending", "confirmed messages that do not fit into a full queue yet") { $0.pending }
+        gauges("spare", "messages kept for up to seven days while there is room") { $0.spare }
         gauges("consumers", "subscribed consumers") { $0.consumers }
         gauges("oldest_unacked_seconds", "age of the oldest unacked message") {
             Int(clamping: ($0.oldestMilliseconds ?? 0).converted(from: .milliseconds, to: .seconds))

@@ -22,6 +22,7 @@ extension QueueStatisticFields {
     package static var unacked: Field<Int64> { Field(isCount: true) }
     package static var deadLettersPending: Field<Int64> { Field(isCount: true) }
     package static var pending: Field<Int64> { Field(isCount: true) }
+    package static var spare: Field<Int64> { Field(isCount: true) }
     package static var consumers: Field<Int64> { Field(isCount: true) }
     package static var publishedPerSecond: Field<Int64> { Field(isCount: true) }
     package static var deliveredPerSecond: Field<Int64> { Field(isCount: true) }
@@ -47,6 +48,10 @@ package enum QueueFields: DeclarationFields, QueueStatisticFields, SourcedFields
     package static var dedup: Field<Report<DedupFields>?> { Field() }
     package static var subscribers: Field<[Report<SubscriberFields>]> { Field() }
     package static var restoredCopy: Field<Bool> { Field() }
+    /// Command that returns the queue's messages to their consumers, if it holds failed ones.
+    package static var wayBack: Field<String?> { Field() }
+    /// Queue whose failed messages a framework publishes to this one.
+    package static var errorsOf: Field<String?> { Field() }
     package static var effectiveArguments: Field<JSONValue> { Field() }
 }
 

@@ -34,6 +34,11 @@ package enum ChangeFields {
     package static var queues: Field<Int64> { Field() }
     package static var moved: Field<Int64> { Field() }
     package static var left: Field<Int64> { Field() }
+    /// Values of `from` and `before` for the request that continues a move; `next` is nil if nothing is left to try.
+    package static var next: Field<Int64?> { Field() }
+    package static var end: Field<Int64> { Field() }
+    /// Reason why a chosen message has stayed in its queue.
+    package static var obstacle: Field<String?> { Field() }
     package static var created: Field<Bool> { Field() }
     package static var wasHeld: Field<Bool> { Field() }
     package static var topicDeleted: Field<Bool> { Field() }

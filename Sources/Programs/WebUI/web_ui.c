@@ -78,6 +78,9 @@ static const unsigned char openapi_json[] = {
 static const unsigned char openapi_definitions_json[] = {
 #embed "files/openapi/definitions.json"
 };
+static const unsigned char openapi_moves_json[] = {
+#embed "files/openapi/moves.json"
+};
 static const unsigned char openapi_policies_json[] = {
 #embed "files/openapi/policies.json"
 };
@@ -155,6 +158,7 @@ const holdfast_web_ui_file holdfast_web_ui_files[] = {
     FILE_OF("openapi/shards.json", openapi_shards_json),
     FILE_OF("openapi/transactions.json", openapi_transactions_json),
     FILE_OF("openapi/channels.json", openapi_channels_json),
+    FILE_OF("openapi/moves.json", openapi_moves_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),
     FILE_OF("openapi/subscriptions.json", openapi_subscriptions_json),
     FILE_OF("overview.js", overview_js),

@@ -181,7 +181,9 @@ struct RandomLog {
                         group: ByteString(group), epoch: Int32(serial), assignor: "uniform", changed: members,
                         removed: ["m\(random.below(4))-0"], replacesAll: serial % 5 == 0)))
         case 7 where serial % 2 == 0:
-            let starts = [key(), key()].map { GroupStart(key: $0, offset: Int64(serial % 7), partitionCount: 1) }
+            let starts = [key(), key()].map {
+                GroupStart(key: $0, offset: Int64(serial % 7), partitionCount: 1, isTentative: serial % 3 == 0)
+            }
             return .groups(.begin(group: ByteString(group), starts: starts))
         case 4 where serial % 2 == 0:
             return .offsets(.evict(owner: serial % 4 == 0 ? nil : .anonymous, before: leader.clock, in: .all))

@@ -122,7 +122,7 @@ struct DeadLetterTests {
         let names = ["a", "b"].map { ByteString(String(repeating: "x", count: 254) + $0) }.map { name in
             let source = QueueDeclaration(
                 name: QueueName(host: "/", name: name), isDurable: true, isAutoDelete: false, arguments: [:])
-            return DeadLetterQueue.declaration(for: source, attempt: 1).name.name
+            return DeadLetterQueue.declaration(for: source.name, owner: "", attempt: 1).name.name
         }
         #expect(names[0] != names[1] && names.allSatisfy { $0.count == 255 })
     }
@@ -168,7 +168,7 @@ struct DeadLetterTests {
         try rig.produce("by Kafka", to: "dead", headers: [rig.envelope(), ("hf.history", history.encode())])
         try rig.publish("rejected", to: "mine", headers: forged)
         try rig.settle([try rig.get("mine")], .reject)
-        #expect(try rig.ask { $0.redrive(rig.name("dead"), limit: 9, $1) } == (moved: 1, left: 2))
+        #expect(try rig.move("dead").counts == (moved: 1, left: 2))
         #expect(try rig.drain("payments").isEmpty && rig.drain("mine") == ["rejected"])
     }
 

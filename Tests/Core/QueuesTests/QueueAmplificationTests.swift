@@ -72,8 +72,7 @@ struct QueueAmplificationTests {
         _ = try rig.ask { $0.consume(rig.name("q"), with: taker, options: options, by: 1, $1) }
         try rig.publish("wide", to: "q", headers: ["h": .text(ByteString(String(repeating: "y", count: 200)))])
         rig.cluster.run(milliseconds: 200)
-        #expect(
-            try rig.report("q").counters.deadLettered == 1 && rig.replica.broker.losses.queues.dropped == [.cycle: 1])
+        #expect(try rig.report("q").counters.deadLettered == 1 && rig.get("dlq.dlq.q")?.problem == .cycle)
     }
 
     @Test(.slow) func manyReturnedMessagesKeepTheirOrderOverSeveralTurns() throws {

@@ -105,7 +105,7 @@ struct QueueBoundsTests {
         try rig.settle([try rig.get("q")], .reject)
         rig.cluster.run(milliseconds: 12_000)
         #expect(try rig.report("q").alarm == .deadLettersWait(.lowDisk) && rig.report("dead").ready == 0)
-        #expect(throws: QueueError.self) { try rig.ask { $0.redrive(rig.name("dead"), limit: 1, $1) } }
+        #expect(throws: QueueError.self) { try rig.move("dead") }
         disk.capacity = disk.usedBytes + 1 << 24
         rig.cluster.run(milliseconds: 2_000)
         #expect(try rig.drain("dead") == ["a"])

@@ -109,7 +109,7 @@ import Testing
         #expect(try deaths(dead) == ["q delivery_limit 1"])
         try rig.settle([dead], .requeue)
         try rig.publish(["stranger"], to: "dlq.q")
-        #expect(try rig.ask { $0.redrive(rig.name("dlq.q"), limit: 9, $1) } == (moved: 1, left: 1))
+        #expect(try rig.move("dlq.q").counts == (moved: 1, left: 1))
         #expect(try rig.drain("q") == ["poison"] && rig.drain("dlq.q") == ["stranger"])
     }
 
@@ -127,12 +127,12 @@ import Testing
         #expect(try deaths(try rig.get("work")) == ["wait expired 2", "work rejected 2"])
     }
 
-    @Test func aCycleWithoutARejectionIsDropped() throws {
+    @Test func aCycleWithoutARejectionEnds() throws {
         let rig = try QueueRig()
         try rig.declare("q", .deadLetters(to: "q"))
         try rig.publish(["a"], to: "q", expiration: "30")
         rig.cluster.run(milliseconds: 100)
-        #expect(try rig.manager.report(of: rig.name("q"))?.losses.droppedCount == 1 && rig.drain("q").isEmpty)
+        #expect(try rig.drain("q").isEmpty && rig.report("dlq.q").spare == 1)
     }
 
     @Test func aLifetimeOfZeroReachesOnlyAWaitingConsumer() throws {

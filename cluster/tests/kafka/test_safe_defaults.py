@@ -12,7 +12,9 @@ from kafka import KafkaConsumer
 from holdfast_cluster import remoting
 from holdfast_cluster.faults.machines import SHIFT, SHIFTED_CLOCK, overwrite
 from holdfast_cluster.faults.storage import compile_c
+from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.commands import command
 from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.essential
@@ -76,6 +78,41 @@ def test_a_topic_that_a_consumer_has_waited_for_is_read_from_its_beginning(clust
         send(cluster, later, b"first")
         consumer.subscribe([later])
         assert read_to_end(consumer) == [b"first"]
+
+
+def test_a_start_holds_although_the_leader_sees_no_fetch(cluster, topic):
+    """franz-go fetches on another connection than it lists offsets, and other consumers fetch from a follower."""
+    name = topic()
+    send(cluster, name, b"old")
+    key = kafka.TopicPartition(name, 0)
+
+    def start():
+        class Pauser(kafka.ConsumerRebalanceListener):
+            def on_partitions_assigned(self, assigned):
+                consumer.pause(*assigned)
+
+            def on_partitions_revoked(self, revoked):
+                return None
+
+        with closing(
+            KafkaConsumer(bootstrap_servers=cluster.bootstrap, group_id=name, enable_auto_commit=False)
+        ) as consumer:
+            consumer.subscribe([name], listener=Pauser())
+            wait_until(lambda: consumer.poll(100) or consumer.assignment(), SECONDS, "the assignment")
+            return consumer.position(key)
+
+    assert start() == 1
+    send(cluster, name, b"first")
+    assert start() == 1
+
+
+def test_a_start_is_skipped_only_with_consent(cluster, topic):
+    name = topic()
+    with member(cluster, name) as consumer:
+        assert read_to_end(consumer) == []
+    send(cluster, name, b"first", b"second")
+    for words in (("delete", name), ("reset-offsets", name, "--topic", name, "--to", "latest")):
+        assert " 2 " in command(cluster, "group", *words, code=1)
 
 
 def test_a_neighbour_with_the_same_client_id_does_not_move_a_start(cluster, topic):
@@ -163,6 +200,17 @@ def test_a_month_on_a_small_disk(new_cluster, small_disk, scratch):
     cluster = new_cluster(nodes=1, prepare=place, format_options=segments, serve_options=options)
     for name in ("orders", "events", "notices", "payments"):
         send(cluster, name, b"before")
+    with Client(cluster.nodes[0].amqp_port) as amqp:
+        amqp.publish(jobs := amqp.queue(delivery_limit=0), b"spare", b"dead")
+        for requeues in (False, True):
+            amqp.channel.basic_reject(amqp.take(jobs).tag, requeue=requeues)
+        Api(cluster.nodes[0]).until(lambda queues: queues["total"] == 2 and queues["messages"] == 2, "/queues")
+
+    def await_dead_letters(ready, spare):
+        Api(cluster.nodes[0]).until(
+            lambda queue: (queue["ready"], queue["spare"]) == (ready, spare), "/queue", name=f"dlq.{jobs}"
+        )
+
     puller = remoting.Connection(cluster.nodes[0].rocketmq_port)
     puller.heartbeat(consumer_group="payers", topic="payments").ok()
     puller.commit("payers", "payments", 0, 0).ok()
@@ -180,6 +228,8 @@ def test_a_month_on_a_small_disk(new_cluster, small_disk, scratch):
             send(cluster, "orders", day)
             send(cluster, "notices", day)
             assert read_to_end(listener) == [day]
+            if day in (b"6", b"10"):
+                await_dead_letters(*((2, 1) if day == b"6" else (1, 0)))
         # A consumer that restarts keeps its records, although the disk is now so full that all spare ones go.
         puller.close()
         send(cluster, "events", *(os.urandom(100_000) for _ in range(250)))

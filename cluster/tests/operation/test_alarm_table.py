@@ -259,6 +259,15 @@ def all_messages_of_a_queue_expire(scene):
     amqp.channel.queue_delete(queue)
 
 
+@row("messages-kept")
+def a_worker_rejects_a_job(scene):
+    amqp = scene.amqp()
+    amqp.publish(queue := amqp.queue(), b"job")
+    amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
+    yield f"dlq.{queue}"
+    scene.command("queue", "redrive", f"dlq.{queue}")
+
+
 @row("message-keeps-failing")
 def a_consumer_returns_a_message_again_and_again(scene):
     amqp = scene.amqp()

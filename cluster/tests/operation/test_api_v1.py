@@ -329,7 +329,7 @@ def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, t
     for one in tool("queue", "list"):
         api.fits(one, "QueueListing")
 
-    assert api("/queue/redrive", name=dead) == {"moved": 1, "left": 0}
+    assert api("/queue/redrive", name=dead).items() >= {"moved": 1, "left": 0, "next": None}.items()
     amqp.channel.basic_ack(held.tag)
     assert bodies([amqp.take(name), amqp.take(name)]) == [b"3", b"4"]
     assert api("/queue/purge", name=name) == {"messages": 1}

@@ -35,6 +35,14 @@ def test_records_of_a_topic_go_only_with_consent(cluster, topic, words):
     holdfast(cluster, *command, *where, "--yes")
 
 
+def test_an_earlier_compaction_needs_consent(cluster, topic):
+    name, where = topic(), ("--bootstrap", cluster.bootstrap)
+    holdfast(cluster, "topic", "configure", name, "cleanup.policy=compact", "min.compaction.lag.ms=7d", *where)
+    holdfast(cluster, "produce", name, "--key", "k", *where, given="a\nb\n")
+    holdfast(cluster, "topic", "configure", name, "min.compaction.lag.ms=6d", *where)
+    assert "add --yes" in holdfast(cluster, "topic", "configure", name, "min.compaction.lag.ms=0", *where, code=1)
+
+
 @pytest.mark.parametrize("verb", ["purge", "delete"])
 def test_messages_of_a_queue_go_only_with_consent(cluster, amqp, verb):
     name = amqp.queue()

@@ -165,6 +165,7 @@ def admin_table(ids):
         ("/transaction/abort", REFUSED, REFUSED, [({"name": "shop", "number": 1}, 403)]),
         ("/connection/close", REFUSED, REFUSED, [({"connection": ids.connection.split()[0]}, 403)]),
         ("/queue/declare /queue/purge /queue/delete /queue/redrive /queue/resume-expiry", REFUSED, REFUSED, locked),
+        ("/queue/move /queue/delete-messages", REFUSED, REFUSED, locked),
         ("/exchange/bind /exchange/unbind", REFUSED, REFUSED, [({"name": "eve-x", "queue": LOCKED}, 403)]),
         ("/backup/begin /backup/state /backup/entries /backup/end", REFUSED, REFUSED, backup),
     ]

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Reason why a message was dropped without an acknowledgement. Metrics and the handbook use the raw values. The log
 /// uses the order of the cases.
 package enum DropReason: String, CaseIterable, Sendable {
@@ -16,4 +18,9 @@ package enum DropReason: String, CaseIterable, Sendable {
     case unroutable
     /// A direct reply (`amq.rabbitmq.reply-to`) could not be delivered to its receiver.
     case replyLost = "reply_lost"
+    /// A spare message was too old, or has given way to other messages.
+    case spare
+
+    /// Level from which the log has a count for this reason.
+    var firstLevel: ClusterLevel { self == .spare ? .second : .migrated }
 }

@@ -52,7 +52,7 @@ extension QueueLosses: BinaryCodable {
         if isEmpty { return }
         writer.write(dead, refused, passedOn, autoAcked)
         writer.write(intended, since: .first)
-        for reason in DropReason.allCases { writer.int64(dropped[reason] ?? 0) }
+        for reason in DropReason.allCases { writer.write(dropped[reason] ?? 0, since: reason.firstLevel) }
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -62,7 +62,7 @@ extension QueueLosses: BinaryCodable {
         passedOn = try reader.nonNegative()
         autoAcked = try reader.nonNegative()
         if reader.has(.first) { intended = try reader.nonNegative() }
-        for reason in DropReason.allCases { drop(try reader.nonNegative(), reason) }
+        for reason in DropReason.allCases where reader.has(reason.firstLevel) { drop(try reader.nonNegative(), reason) }
         if isEmpty { throw .badValue("losses of a queue", 0) }
     }
 }

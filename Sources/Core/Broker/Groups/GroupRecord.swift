@@ -238,10 +238,21 @@ package struct GroupRecord {
 
     /// Offset at which Kafka's consumers go on before their first commit; nil if they choose one. See `GroupStarts`.
     /// `now` is in milliseconds since 1970.
-    package func loggedStart(in key: PartitionKey, now: Int64) -> Int64? {
-        guard let offset = broker.start(ofGroup: name, in: key) else { return nil }
+    package func loggedStart(in key: PartitionKey, now: Int64, withTentative: Bool = false) -> Int64? {
+        guard let offset = broker.start(ofGroup: name, in: key, withTentative: withTentative) else { return nil }
         return hasCommitted(inTopic: key.topic) || !broker.hasIgnored(offset, in: key, group: name, now: now)
             ? offset : nil
+    }
+
+    /// The starts from which a group without members will go on, as if it had committed them.
+    package func startsOfStoppedGroup(now: Int64) -> [CommittedOffset] {
+        guard let group = broker.state.groups[name], group.memberCount == 0 else { return [] }
+        return group.starts.all.compactMap { start in
+            guard offsets.offset(of: start.key) == nil, let partition = broker.partition(start.key) else { return nil }
+            return loggedStart(in: start.key, now: now).map {
+                CommittedOffset(key: start.key, offset: max($0, partition.logStartOffset))
+            }
+        }
     }
 
     /// Offset at which a consumer must begin to skip nothing. It is nil if the group has a valid offset in the

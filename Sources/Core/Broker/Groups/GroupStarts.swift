@@ -8,8 +8,12 @@ package struct GroupStart: Equatable, Sendable {
     let offset: Int64
     /// Number of partitions that the topic had then.
     let partitionCount: UInt32
+    /// Whether the consumer has only asked for the partition's end, and was not seen to read there. Such a start is no
+    /// position of the group. It answers the next consumer's request for the end, so it can never skip a record.
+    let isTentative: Bool
 
-    package init(key: PartitionKey, offset: Int64, partitionCount: UInt32) {
+    package init(key: PartitionKey, offset: Int64, partitionCount: UInt32, isTentative: Bool = false) {
+        self.isTentative = isTentative
         self.key = key
         self.offset = offset
         self.partitionCount = partitionCount
@@ -34,9 +38,11 @@ struct GroupStarts: Equatable, Sendable {
 
     init() {}
 
-    /// Adds starts. A partition keeps its lowest one.
+    /// Adds starts. A partition keeps its lowest one, and prefers one that is not tentative.
     mutating func add(_ new: [GroupStart]) {
-        all = (all + new).sorted { ($0.key, $0.offset) < ($1.key, $1.offset) }.uniqued(by: \.key)
+        all = (all + new).sorted {
+            ($0.key, $0.isTentative ? 1 : 0, $0.offset) < ($1.key, $1.isTentative ? 1 : 0, $1.offset)
+        }.uniqued(by: \.key)
     }
 
     mutating func remove(where isRemoved: (PartitionKey) -> Bool) {
@@ -52,8 +58,10 @@ struct GroupStarts: Equatable, Sendable {
     }
 
     /// The start in a partition. It is 0 if the partition was added after the group had begun in its topic.
-    func offset(in key: PartitionKey) -> Int64? {
-        if let own = all.dropFirst(all.lowerBound { $0.key < key }).first, own.key == key { return own.offset }
+    func offset(in key: PartitionKey, withTentative: Bool) -> Int64? {
+        if let own = all.dropFirst(all.lowerBound { $0.key < key }).first, own.key == key {
+            return withTentative || !own.isTentative ? own.offset : nil
+        }
         let sibling = all.dropFirst(all.lowerBound { $0.key.topic < key.topic }).first
         return sibling.flatMap { $0.key.topic == key.topic && key.partition >= $0.partitionCount ? 0 : nil }
     }
@@ -88,7 +96,9 @@ extension BrokerState {
 
 extension Broker {
     /// Offset at which the group has begun in a partition, even if that start has lapsed; nil if none is logged.
-    func start(ofGroup name: ByteString, in key: PartitionKey) -> Int64? { state.groups[name]?.starts.offset(in: key) }
+    func start(ofGroup name: ByteString, in key: PartitionKey, withTentative: Bool = false) -> Int64? {
+        state.groups[name]?.starts.offset(in: key, withTentative: withTentative)
+    }
 
     /// Whether the group has had members for `GroupStarts.patience` since the record at `offset` was stored. The
     /// result depends on this node's index, so `apply` must not use it.
@@ -109,10 +119,12 @@ extension Broker {
 }
 
 extension GroupStart: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(key, offset, partitionCount) }
+    package func encode(into writer: inout ByteWriter) { writer.write(key, offset, partitionCount, isTentative) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(key: try reader.read(), offset: try reader.nonNegative(), partitionCount: try reader.read())
+        self.init(
+            key: try reader.read(), offset: try reader.nonNegative(), partitionCount: try reader.read(),
+            isTentative: try reader.read())
     }
 }
 

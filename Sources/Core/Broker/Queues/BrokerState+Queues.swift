@@ -23,6 +23,11 @@ extension BrokerState {
                 let streamStart = logStart(ofStreamWithGroups: step.queue)
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
                 let formerSegments = remoteSegments(of: PartitionKey(queue: step.queue))
+                if !step.spare.offsets.isEmpty, !refusing.contains(step.queue),
+                    let first = update.table.items.first(where: { $0.key.topic == step.queue })
+                {
+                    directory.addSpare(step.spare, from: first.baseOffset, toQueue: step.queue)
+                }
                 directory.apply(step, moved: done.map(\.offsets))
                 retireRemoteSegments(formerSegments, of: PartitionKey(queue: step.queue))
                 countLosses(of: step, moves: done)

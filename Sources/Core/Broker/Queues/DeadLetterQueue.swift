@@ -1,18 +1,18 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other target. If a Kafka topic or an
-/// exclusive queue has that name, the leader tries `dlq2.<queue>`, `dlq3.<queue>` and so on.
+/// The queue `dlq.<source>`, which the leader makes for the messages of a queue or an exchange that have no other
+/// target. If the name is taken, the leader tries `dlq2.<source>`, `dlq3.<source>` and so on.
 package enum DeadLetterQueue {
     package static let attempts = 1...99
     /// Queue argument that stores the source queue's name.
     fileprivate static let sourceArgument: ByteString = "x-dlq-source"
     fileprivate static let marker: ByteString = "dlq"
 
-    /// Declaration of the dead-letter queue for `source`. Both queues have the same owner.
-    package static func declaration(for source: QueueDeclaration, attempt: Int) -> QueueDeclaration {
-        var name = marker.bytes + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.name.bytes
-        let arguments: FieldTable = [sourceArgument: .text(source.name.name)]
+    /// Declaration of the dead-letter queue for `source`.
+    package static func declaration(for source: QueueName, owner: ByteString, attempt: Int) -> QueueDeclaration {
+        var name = marker.bytes + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.bytes
+        let arguments: FieldTable = [sourceArgument: .text(source.name)]
         if name.count > 255 {
             var digest = StateDigest()
             digest.add(ByteSlice(name))
@@ -20,8 +20,15 @@ package enum DeadLetterQueue {
             name = name.prefix(255 - ending.count) + ending
         }
         return QueueDeclaration(
-            name: source.name.sibling(ByteString(name)), isDurable: true, isAutoDelete: false, arguments: arguments,
-            owner: source.owner)
+            name: source.sibling(ByteString(name)), isDurable: true, isAutoDelete: false, arguments: arguments,
+            owner: owner)
+    }
+
+    /// Name of the queue or exchange for which the leader has made `queue`; nil for the queues of clients.
+    package static func source(of queue: QueueDeclaration) -> QueueName? {
+        guard queue.name.name.hasPrefix(marker), let name = queue.arguments[sourceArgument]?.text, name.count <= 255
+        else { return nil }
+        return queue.name.sibling(name)
     }
 
     /// Parses the topic name of a dead-letter queue; nil for other names. `source` is the topic name of the source
@@ -36,10 +43,7 @@ package enum DeadLetterQueue {
     }
 
     fileprivate static func namedSource(of queue: QueueDeclaration) -> ByteString? {
-        guard queue.name.name.count == 255, let name = queue.arguments[sourceArgument]?.text,
-            name.count <= 255
-        else { return nil }
-        return queue.name.sibling(name).topicName
+        queue.name.name.count == 255 ? source(of: queue)?.topicName : nil
     }
 }
 
@@ -51,17 +55,23 @@ extension Broker {
         return arguments[DeadLetterQueue.sourceArgument] != nil
     }
 
+    /// Whether the warnings about a queue are muted. Muting its source is enough for a queue with only spare messages.
+    package func isMuted(_ queue: QueueDeclaration) -> Bool {
+        if isMuted(queue.name) { return true }
+        guard let source = DeadLetterQueue.source(of: queue), number(ofQueue: queue.name).map(isOnlySpare) == true
+        else { return false }
+        return isMuted(source) || isMuted(source, isExchange: true)
+    }
+
     package func mayBeDeadLetterQueue(_ topic: ByteString) -> Bool {
         topic.count <= QueueName.maximumTopicLength && DeadLetterQueue.parse(topic) != nil
     }
 
     /// The name that permissions must match: that of the source for a `DeadLetterQueue` that the leader has made.
     package func nameForPermissions(ofQueue name: QueueName) -> ByteString {
-        guard name.name.hasPrefix(DeadLetterQueue.marker),
-            let queue = number(ofQueue: name).flatMap(queue(ofTopic:)),
-            let source = queue.declaration.arguments[DeadLetterQueue.sourceArgument]?.text, source.count <= 255
+        guard name.name.hasPrefix(DeadLetterQueue.marker), let queue = number(ofQueue: name).flatMap(queue(ofTopic:))
         else { return name.name }
-        return source
+        return (DeadLetterQueue.source(of: queue.declaration) ?? name).name
     }
 
     /// Finds the source queue of `topic`; nil unless `topic` is a `DeadLetterQueue` or may become one.

@@ -98,5 +98,5 @@ extension QueueName {
     }
 
     /// Whether the broker or a client has made the name up.
-    var isGenerated: Bool { name.hasPrefix(Self.generatedPrefix) || containsUUID }
+    package var isGenerated: Bool { name.hasPrefix(Self.generatedPrefix) || containsUUID }
 }

@@ -72,6 +72,8 @@ package struct QueueState: Equatable, Sendable {
         package static let storesAMQPTransaction = Marks(rawValue: 256)
         /// The leader is about to delete the queue, because it was unused for `x-expires`.
         package static let hasExpired = Marks(rawValue: 512)
+        /// The queue has had `SpareMessages`.
+        package static let hadSpare = Marks(rawValue: 1024)
     }
 
     package let declaration: QueueDeclaration
@@ -94,6 +96,7 @@ package struct QueueState: Equatable, Sendable {
     /// damaged log uses this offset to tell whether a lost message may have belonged to a transaction.
     package internal(set) var transactionPartsEnd: Int64 = 0
     package internal(set) var losses = QueueLosses()
+    package internal(set) var spare = SpareMessages()
     /// Time of the last drop that was neither a purge nor intended, in milliseconds since 1970; nil if there was none.
     package internal(set) var droppedAt: Int64?
     /// Nil until a policy changes the time to live, or a new leader pauses it.
@@ -127,7 +130,7 @@ package struct QueueState: Equatable, Sendable {
     private var expiry: Int64? { declaration.argumentBytes > 0 ? declaration.arguments["x-expires"]?.integer : nil }
 
     /// Number of spans in the sets of offsets.
-    var spanCount: Int { settled.spanCount + transactions.spanCount }
+    var spanCount: Int { settled.spanCount + transactions.spanCount + spare.offsets.spanCount }
     /// Memory of the spans that counts in `Resource.queueGaps`, in bytes. The first 64 spans count with the queue.
     package var gapBytes: Int { marks.contains(.isInternal) ? 0 : 24 * max(spanCount - 64, 0) }
 
@@ -166,6 +169,7 @@ package struct QueueState: Equatable, Sendable {
         for range in offsets.ranges {
             settled.insert(range.clamped(to: stored))
             if !attempts.isEmpty { attempts.remove(range) }
+            spare.remove(range)
         }
     }
 }
@@ -201,6 +205,7 @@ extension QueueState: BinaryCodable {
         settled.encodeSpans(into: &writer)
         writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, transactionPartsEnd)
         writer.write(droppedAt, since: .first)
+        writer.write(spare, since: .second)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -218,5 +223,6 @@ extension QueueState: BinaryCodable {
         losses = try reader.read()
         transactionPartsEnd = try reader.nonNegative()
         droppedAt = try reader.read(since: .first, else: nil)
+        spare = try reader.read(since: .second, else: SpareMessages())
     }
 }

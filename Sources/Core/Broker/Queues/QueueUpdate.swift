@@ -24,6 +24,8 @@ package struct QueueUpdate: Equatable, Sendable {
         package var timing: QueueTiming?
         /// Additions to `QueueState.losses`, without the dead letters of `moves`.
         package var losses = QueueLosses()
+        /// Those of the entry's new messages for the queue that are spare. The first new message has the offset 0 here.
+        package var spare = SpareMessages()
 
         package init(queue: UInt32) { self.queue = queue }
     }
@@ -34,7 +36,7 @@ package struct QueueUpdate: Equatable, Sendable {
         package enum Cause: UInt8, Sendable, BinaryCodable {
             /// The messages are no dead letters of a queue.
             case other
-            /// The messages have expired, or have exceeded a length limit.
+            /// The messages have expired or exceeded a length limit, or they become spare.
             case limit
             /// The messages were rejected, or could not be delivered.
             case failure
@@ -97,6 +99,7 @@ package struct QueueUpdate: Equatable, Sendable {
 extension QueueUpdate.Step: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(queue, settled, moves, deliveredLimit, marks, priorities, attempts, timing, losses)
+        writer.write(spare, since: .second)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -110,6 +113,7 @@ extension QueueUpdate.Step: BinaryCodable {
         attempts = try reader.read()
         timing = try reader.read()
         losses = try reader.read()
+        spare = try reader.read(since: .second, else: SpareMessages())
     }
 }
 

@@ -97,6 +97,15 @@ extension TopicDirectory {
         dropSettled(of: step.queue)
     }
 
+    /// Marks those of the messages from `offset` on as spare that have these positions among them.
+    mutating func addSpare(_ new: SpareMessages, from offset: Int64, toQueue number: UInt32) {
+        guard let slot = slot(number), let gapBytes = topics[slot].queue?.gapBytes else { return }
+        let end = topics[slot].partitions[0].endOffset
+        topics[slot].queue?.spare.insert(new, at: min(offset, end)..<end)
+        topics[slot].queue?.marks.insert(.hadSpare)
+        countGaps(in: slot, replacing: gapBytes)
+    }
+
     /// Whether some of a queue's `offsets` may be parts of a transaction, of either protocol.
     func mayHaveTransactionParts(at offsets: OffsetRanges, in queue: UInt32) -> Bool {
         guard let first = offsets.first(from: 0), let slot = slot(queue) else { return false }
@@ -168,6 +177,7 @@ extension TopicDirectory {
         guard let start = topics[slot].queue?.settled.firstAbsent(from: logStart) else { return }
         let gapBytes = topics[slot].queue?.gapBytes ?? 0
         topics[slot].queue?.settled.remove(0..<start)
+        topics[slot].queue?.spare.remove(0..<start)
         countGaps(in: slot, replacing: gapBytes)
         if let before = topics[slot].queue?.attempts.ranges.count, before > 0 {
             topics[slot].queue?.attempts.remove(0..<start)

@@ -22,7 +22,7 @@ extension Broker {
             let topic = directory.topics[position]
             // A pending list has no owner, and counts as a part of its target.
             let list = pendingList(of: topic.number).flatMap(directory.slot)
-            let bytes = topic.storedBytes + (list.map { directory.topics[$0].storedBytes } ?? 0)
+            let bytes = topic.storedBytes - topic.spareBytes + (list.map { directory.topics[$0].storedBytes } ?? 0)
             if bytes > 0, let owner = topic.ownerOfRecords { sum.add(Int(bytes), of: topic, to: owner) }
             left -= 1 + topic.partitions.count
             position += 1

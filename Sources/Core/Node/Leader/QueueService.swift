@@ -9,6 +9,8 @@ package protocol QueueService: AnyObject {
     func takesRecords(at key: PartitionKey, isTransactional: Bool) -> Bool
     /// Called before retention deletes the records before `offset`. Returns the offset up to which it may do so now.
     func prepareRetention(at key: PartitionKey, before offset: Int64) -> Int64
+    /// Drops the spare messages that are too old, or do not fit into `room` bytes. `queues` are all that have had any.
+    func limitSpareMessages(of queues: [SpareQueue], to room: Int64)
 
     func tick()
     /// Responds to clients, delivers messages and proposes the entry of this turn of the event loop.

@@ -42,8 +42,7 @@ package enum QueueAlarm: Equatable, Sendable {
     package var advice: String {
         switch self {
         case .failingMessage:
-            "Fix the consumer. It can also reject the message without requeue; that drops the message unless the "
-                + "queue has a dead-letter exchange."
+            "Fix the consumer. It can also reject the message without requeue, which makes it a dead letter."
         case .deadLettersWait:
             "They will move once the cause is fixed; 'holdfast queue describe' shows their exchange and key. Purging "
                 + "the queue drops them."

@@ -203,7 +203,7 @@ package struct Publication: Sendable {
     package var body: ByteSlice { message.body }
 
     /// Numbers of the topics that get a copy: those of the queues, and of the delay queue.
-    var topics: [UInt32] { queues.map { UInt32($0) } + (delayed.map { [$0.queue.topic] } ?? []) }
+    package var topics: [UInt32] { queues.map { UInt32($0) } + (delayed.map { [$0.queue.topic] } ?? []) }
     package var isUnroutable: Bool { queues.isEmpty && delayed == nil }
     /// Memory of the message's routes, in bytes.
     package var routeBytes: Int { 8 * (queues.count + namedQueues.count) + (delayed?.headerBytes ?? 0) }

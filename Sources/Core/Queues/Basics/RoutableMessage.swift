@@ -41,8 +41,9 @@ package protocol ProtocolProperties {
 
     /// Removes the time to live, and adds the event to the headers. Returns false if the headers would be too large.
     mutating func record(_ event: DeadLetterEvent) -> Bool
-    /// Adds a header that says why the message goes to `dlq.<queue>`, unless the headers would be too large.
-    mutating func record(_ reason: Obstacle)
+    /// Adds a header that says why the message goes to `dlq.<queue>`, unless the headers would be too large. Nil
+    /// removes that header.
+    mutating func record(_ reason: Obstacle?)
     /// Records that the message has waited, so that no exchange delays it again.
     mutating func endDelay()
     /// Number of copies that a forwarder's earlier transactions still need, as its progress message says; 0 if none.

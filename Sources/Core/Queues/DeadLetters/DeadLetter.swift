@@ -18,6 +18,8 @@ struct DeadLetter {
     var delayed: DelayedCopies?
     /// Full targets that pass the letter on to their own dead-letter exchanges (`reject-publish-dlx`).
     var refusedBy: [LeaderQueue] = []
+    /// Whether the letter becomes one of the `SpareMessages`.
+    var isSpare = false
 
     /// Decodes a stored or published message. `message` and `history` were decoded once before, so they must be valid.
     init(_ message: QueueMessage, history stored: ByteSlice?, format: any ProtocolProperties.Type) {
@@ -67,8 +69,16 @@ struct DeadLetter {
         message.exchange = queue.settings.deadLetterExchange ?? message.exchange
     }
 
-    /// Records why the message goes to `dlq.<queue>`.
-    mutating func divert(_ reason: Obstacle) {
+    /// Records that the message has not reached the queue `name`, or any queue if that is empty.
+    mutating func miss(_ name: ByteString, _ reason: Obstacle) {
+        history.origin = MessageHistory.Origin(
+            queue: name, exchange: message.exchange, routingKey: message.routingKey,
+            keysAreDenied: history.keysAreDenied)
+        divert(reason)
+    }
+
+    /// Records why the message goes to `dlq.<queue>`. Nil removes the reason.
+    mutating func divert(_ reason: Obstacle?) {
         refusedBy = []
         guard isAnnotated else { return }
         properties.record(reason)
@@ -76,7 +86,7 @@ struct DeadLetter {
     }
 
     /// Restores the exchange and routing key that the message had before it last became a dead letter. Returns the name
-    /// of the queue that it left then; nil if the broker has recorded none.
+    /// of the queue that it left then; empty if it has reached none, and nil if the broker has recorded nothing.
     mutating func restoreOrigin() -> ByteString? {
         guard let origin = history.origin.take() else { return nil }
         history.wasRedriven = true
@@ -85,7 +95,31 @@ struct DeadLetter {
         history.keysAreDenied = origin.keysAreDenied
         history.visited = []
         history.copies = 1
+        divert(nil)
         return origin.queue
+    }
+
+    /// Prepares the message for an operator's move to `queue`. Workers publish retries with the exchange and routing
+    /// key of their deliveries, so these must not lead back to the queue that the message is leaving.
+    mutating func redirect(to queue: ByteString) {
+        if history.origin?.queue == queue {
+            _ = restoreOrigin()
+        } else if message.exchange.isEmpty {
+            message.routingKey = queue
+        }
+        keys[0] = message.routingKey
+        history.visited = []
+        history.copies = 1
+    }
+
+    /// The message as its publisher has sent it.
+    var routable: RoutableMessage {
+        var routable = RoutableMessage(message)
+        routable.attributes = properties.attributes
+        routable.recordKey = properties.recordKey
+        routable.extraKeys = Array(keys.dropFirst())
+        routable.hiddenKeys = history.hiddenKeys
+        return routable
     }
 
     func publication(to queues: [QueueID]) -> Publication {

@@ -2,9 +2,16 @@ import HoldfastBytes
 
 /// Messages of one queue that are neither ready nor unacked, and wait to become dead letters, oldest first.
 final class DeadLetterBacklog {
-    /// Whether this backlog is for messages that have expired or exceeded a length limit. Such messages may wait for a
-    /// long time, so a queue keeps all other dead letters in a second backlog.
-    let isForLimits: Bool
+    /// A queue has a backlog for each kind, so that messages which must wait for long hold up no others.
+    enum Kind {
+        /// The messages have expired, or have exceeded a length limit.
+        case limits
+        /// The messages were rejected without a dead-letter exchange. They never wait for room.
+        case spare
+        case failures
+    }
+
+    let kind: Kind
     private var runs = Deque<(offsets: Range<Int64>, reason: DeadLetterReason, payer: ByteString?)>()
     /// Number of messages in the backlog.
     private(set) var count: Int64 = 0
@@ -13,7 +20,7 @@ final class DeadLetterBacklog {
     /// Obstacle for which the first message waits.
     var hold: Hold?
 
-    init(isForLimits: Bool) { self.isForLimits = isForLimits }
+    init(_ kind: Kind) { self.kind = kind }
 
     var first: (offset: Int64, reason: DeadLetterReason)? { runs.first.map { ($0.offsets.lowerBound, $0.reason) } }
     /// User who has rejected the first message; nil if nobody has, or if that user has no rate quota.

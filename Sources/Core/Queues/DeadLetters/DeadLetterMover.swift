@@ -3,25 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Progress of `QueueManager.redrive`, which moves dead letters back to their source queues.
-final class Redrive {
-    /// Number of messages that may still move.
-    fileprivate var remaining: Int
-    /// Offset of the next message to look at.
-    fileprivate var next: Int64 = 0
-    /// Offset at which the redrive ends. So messages that are dead-lettered again meanwhile are not moved twice.
-    fileprivate let end: Int64
-    fileprivate var moved = 0
-    let reply: QueueReply<RedriveCounts>
-
-    init(limit: Int, end: Int64, _ reply: @escaping QueueReply<RedriveCounts>) {
-        remaining = limit
-        self.end = end
-        self.reply = reply
-    }
-}
-
-/// Moves dead letters to other queues, and back again.
+/// Moves dead letters to other queues.
 final class DeadLetterMover: Moving {
     /// Maximum number of times that a message is dead-lettered in a row without a consumer rejecting it.
     private static let maximumHops = 100
@@ -38,15 +20,17 @@ final class DeadLetterMover: Moving {
     let mover: Mover
     private let pending: PendingMover
     private let lists: PendingListMover
+    private let spares: SpareKeeper
 
-    init(_ mover: Mover, pending: PendingMover, lists: PendingListMover) {
+    init(_ mover: Mover, pending: PendingMover, lists: PendingListMover, spares: SpareKeeper) {
+        self.spares = spares
         self.mover = mover
         self.pending = pending
         self.lists = lists
     }
 
     /// Queues a message for dead-lettering, which `moveBacklogs` then does. The message must be neither ready nor
-    /// unacked. Without a dead-letter exchange, a rejected, expired or overflowing message is dropped instead.
+    /// unacked. Without a dead-letter exchange, an expired or overflowing message is dropped instead.
     /// `payer` is charged for the dead letter, instead of the publisher.
     func add(
         _ message: ReadyMessages.Summary, of queue: LeaderQueue, _ reason: DeadLetterReason, payer: ByteString? = nil
@@ -59,11 +43,15 @@ final class DeadLetterMover: Moving {
             case .maximumLength: .maximumLength
             case .deliveryLimit, .undeliverable: nil
             }
-        guard let drop, queue.settings.deadLetterExchange == nil else {
+        let isIntended =
+            drop == .rejected && queue.alarm.copiedOffset == message.offset || spares.isSpare(message.offset, in: queue)
+        guard let drop, queue.settings.deadLetterExchange == nil,
+            drop != .rejected || isIntended || !spares.keeps(from: queue)
+        else {
             return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason, payer: payer)
         }
         log.countDrop(drop, in: queue)
-        if drop == .rejected, queue.alarm.copiedOffset == message.offset { log.count(in: queue) { $0.intended += 1 } }
+        if isIntended { log.count(in: queue) { $0.intended += 1 } }
         log.settle(message.offset, in: queue)
     }
 
@@ -96,7 +84,9 @@ final class DeadLetterMover: Moving {
             case .store(let letter, let targets, nil) where !letter.refusedBy.isEmpty:
                 passOn(stored, of: queue, as: letter, besides: targets, reason)
             case .store(let letter, let targets, let unrouted):
-                mover.move(stored, of: queue, as: accept(letter, of: queue, for: targets, unrouted), reason)
+                let publication = accept(letter, of: queue, for: targets, unrouted)
+                mover.move(stored, of: queue, as: publication, reason)
+                if letter.isSpare { spares.onStored(publication, in: targets[0]) }
             }
             backlog.removeFirst(bytes: stored.message.body.count)
         }
@@ -157,6 +147,11 @@ final class DeadLetterMover: Moving {
         var letter = original
         letter.leave(queue, reason, time: context.agreedMilliseconds)
         context.charge(Steps.command + 3 * letter.codingSteps)
+        func spare(_ obstacle: Obstacle, or drop: DropReason) -> Decision {
+            // A length limit must bound the disk usage.
+            mayWait && reason != .maximumLength ? keepAsSpare(letter, of: queue, obstacle) ?? .drop(drop) : .drop(drop)
+        }
+        if queue.backlogKind(for: reason) == .spare { return spare(.rejected, or: .rejected) }
         if let key = queue.settings.deadLetterKey {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
         }
@@ -176,19 +171,21 @@ final class DeadLetterMover: Moving {
         if reason.isLimit {
             switch (unrouted, queue.settings.isAtLeastOnce) {
             case (.missingExchange, true), (.noRoute, true), (.targetFull, true): return .wait(unrouted)
-            // A missing exchange is probably a mistake, so expired messages are kept in `dlq.<queue>`. Messages over a
-            // length limit are dropped, because that limit must bound the disk usage.
-            case (.missingExchange, false) where reason == .maximumLength, (.noRoute, false): return .drop(.noRoute)
-            case (.targetFull, false): return .drop(.targetFull)
-            case (.cycle, false): return .drop(.cycle)
+            // A missing exchange is probably a mistake, so expired messages then stay in `dlq.<queue>` without a bound.
+            case (.missingExchange, false) where reason == .maximumLength, (.noRoute, false):
+                return spare(unrouted, or: .noRoute)
+            case (.targetFull, false): return spare(unrouted, or: .targetFull)
+            case (.cycle, false): return spare(unrouted, or: .cycle)
             default: break
             }
         }
         guard mayWait, queue.usesFallbackQueue(for: reason) else {
-            return .drop(unrouted == .targetFull ? .targetFull : .noRoute)
+            return spare(unrouted, or: unrouted == .targetFull ? .targetFull : .noRoute)
         }
         letter.divert(unrouted)
-        guard let fallback = fallbackQueue(for: queue), writer.hasCapacity(in: fallback, for: letter.message) else {
+        let found = spares.fallbacks.queue(
+            for: queue.name, owner: queue.declaration.owner, isForSpare: false, onCreated: retry(queue))
+        guard case .found(let fallback) = found, writer.hasCapacity(in: fallback, for: letter.message) else {
             return .wait(log.hasSpaceForMoves ? .noDeadLetterQueue : .lowDisk)
         }
         return admit(letter, of: queue, to: [fallback], unrouted)
@@ -296,70 +293,32 @@ final class DeadLetterMover: Moving {
         var letter = letter
         letter.history.copies *= UInt32(targets.count + letter.refusedBy.count)
         let publication = address(letter, to: targets)
-        mover.charge(publication.chargedBytes, to: letter.payer(in: queue))
+        if !letter.isSpare { mover.charge(publication.chargedBytes, to: letter.payer(in: queue)) }
         queue.traffic.counters.deadLettered += 1
         lists.onDeadLetter(of: queue, bytes: letter.message.body.count, to: targets)
-        if let unrouted { mover.monitor.onDiverted(from: queue, to: targets[0], unrouted) }
+        if let unrouted { mover.monitor.onDiverted(from: queue.name, to: targets[0], unrouted) }
         return publication
     }
 
-    /// Finds the queue `dlq.<queue>`, for dead letters that have no other target. If that queue is missing, begins to
-    /// create it and returns nil.
-    private func fallbackQueue(for queue: LeaderQueue) -> LeaderQueue? {
-        for attempt in DeadLetterQueue.attempts {
-            context.charge(Steps.request)
-            let declaration = DeadLetterQueue.declaration(for: queue.declaration, attempt: attempt)
-            let name = declaration.name
-            if log.changing.contains(name) { return nil }
-            if let found = registry.queue(named: name) {
-                if found.owner == nil { return found }
-            } else if !mover.lifecycle.isTakenByTopic(name) {
-                guard log.hasSpaceForMoves, mover.lifecycle.hasCapacity(for: declaration) else { return nil }
-                scheduler.beginOwnCommand()
-                mover.lifecycle.create(declaration) { [scheduler] result in
-                    scheduler.endOwnCommand()
-                    guard case .success = result else { return }
-                    for backlog in queue.backlogs { backlog.hold?.retryAt = .zero }
-                    scheduler.markDue(queue)
-                }
-                return nil
-            }
+    /// Decides to keep a dead letter as spare; nil if it cannot be kept.
+    private func keepAsSpare(_ original: DeadLetter, of queue: LeaderQueue, _ obstacle: Obstacle) -> Decision? {
+        switch spares.fallback(for: queue, isPersistent: original.properties.isPersistent, onCreated: retry(queue)) {
+        case .creating: return .wait(.noDeadLetterQueue)
+        case .unavailable: return nil
+        case .found(let fallback):
+            var letter = original
+            letter.divert(obstacle)
+            letter.isSpare = true
+            let size = letter.message.body.count + 2 * letter.message.properties.count
+            return size < context.settings.maximumQueueEntryBytes ? .store(letter, in: [fallback], obstacle) : nil
         }
-        return nil
     }
 
-    // MARK: Redrive
-
-    /// Handles the next message of a redrive, which must be the queue's first request. Returns false if it must wait.
-    func advance(_ redrive: Redrive, of queue: LeaderQueue) -> Bool {
-        guard redrive.remaining > 0, log.hasSpaceForMoves,
-            let offset = queue.messages.ready.first(from: redrive.next), offset < redrive.end
-        else {
-            queue.waiters.requests.removeFirst()
-            log.whenStored {
-                redrive.reply($0 ? .success((redrive.moved, queue.counts.ready)) : .failure(.notLeading))
-            }
-            return true
+    /// Makes a callback that ends the backoff of a queue's dead letters.
+    private func retry(_ queue: LeaderQueue) -> () -> Void {
+        { [scheduler] in
+            for backlog in queue.backlogs { backlog.hold?.retryAt = .zero }
+            scheduler.markDue(queue)
         }
-        switch mover.lookUp(offset, in: queue) {
-        case .pending: return false
-        case .gap(let offsets): log.skip(offsets, in: queue)
-        case .message(let stored):
-            redrive.next = offset + 1
-            guard stored.history != nil else { return true }
-            var letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
-            context.charge(Steps.request + letter.codingSteps)
-            guard let target = letter.restoreOrigin().flatMap({ registry.queue(named: queue.name.sibling($0)) }),
-                target !== queue, target.owner == nil, !router.isBeingDeleted(target.id),
-                writer.fitsLimit(of: target, count: 1, bytes: letter.message.body.count),
-                letter.size <= context.settings.maximumQueueEntryBytes
-            else { return true }
-            queue.messages.take(queue.summary(of: stored))
-            queue.assigned.offsets.remove(offset)
-            mover.move(stored, of: queue, as: letter.publication(to: [target.id]), nil)
-            redrive.remaining -= 1
-            redrive.moved += 1
-        }
-        return true
     }
 }

@@ -64,11 +64,12 @@ final class Dispatcher {
     private let scanner: QueueScanner
     private let lifecycle: QueueLifecycle
     private let deadLetters: DeadLetterMover
+    private let transfers: TransferMover
 
     init(
         context: QueueContext, scheduler: QueueScheduler, monitor: QueueMonitor, registry: QueueRegistry,
         reader: MessageReader, log: QueueLog, scanner: QueueScanner, lifecycle: QueueLifecycle,
-        deadLetters: DeadLetterMover
+        deadLetters: DeadLetterMover, transfers: TransferMover
     ) {
         self.context = context
         self.scheduler = scheduler
@@ -79,6 +80,7 @@ final class Dispatcher {
         self.scanner = scanner
         self.lifecycle = lifecycle
         self.deadLetters = deadLetters
+        self.transfers = transfers
     }
 
     /// Does the work that is due for a queue. With `mayDeliver`, a majority has just confirmed that this node leads.
@@ -182,7 +184,7 @@ final class Dispatcher {
     /// order gives the same result as if each message were ready when it is published, and not one commit later.
     private func advance(_ visit: inout Visit) -> Bool {
         let queue = visit.queue
-        if case .redrive(let redrive) = queue.waiters.requests.first { return deadLetters.advance(redrive, of: queue) }
+        if case .transfer(let transfer) = queue.waiters.requests.first { return transfers.advance(transfer, of: queue) }
         let isOverdue = queue.hasOverdueClient(now: context.now)
         var steps = 0
         let member = isOverdue || !queue.hasDeliverable ? nil : queue.consumers.next(steps: &steps)

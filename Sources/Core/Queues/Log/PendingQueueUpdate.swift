@@ -235,13 +235,19 @@ struct PendingQueueUpdate {
         _ message: ReadyMessages.Summary, of queue: LeaderQueue, to targets: [UInt32], _ reason: DeadLetterReason?
     ) {
         let index = index(of: queue)
-        let cause: QueueUpdate.Move.Cause = reason.map { $0.isLimit ? .limit : .failure } ?? .other
+        let cause: QueueUpdate.Move.Cause =
+            reason.map { queue.backlogKind(for: $0) == .failures ? .failure : .limit } ?? .other
         if parts[index].step.moves.last?.targets != targets || parts[index].step.moves.last?.cause != cause {
             parts[index].step.moves.append(QueueUpdate.Move(targets: targets, cause: cause))
         }
         let last = parts[index].step.moves.count - 1
         parts[index].step.moves[last].offsets.insert(message.offset..<message.offset + 1)
         parts[index].moved.append((message, reason))
+    }
+
+    mutating func markLastAsSpare(bytes: Int, in queue: LeaderQueue) {
+        let index = index(of: queue)
+        parts[index].step.spare.insert(parts[index].added.count - 1, bytes: bytes)
     }
 
     mutating func add(_ mark: QueueState.Marks, to queue: LeaderQueue) {

@@ -231,6 +231,9 @@ final class QueueLog: CommitWaiter {
         pending.move(message, of: queue, to: targets, reason)
     }
 
+    /// Makes the message that was last added to the queue one of its `SpareMessages`.
+    func markLastAsSpare(bytes: Int, in queue: LeaderQueue) { pending.markLastAsSpare(bytes: bytes, in: queue) }
+
     func add(_ mark: QueueState.Marks, to queue: LeaderQueue) {
         guard !queue.marks.contains(mark) else { return }
         queue.marks.insert(mark)

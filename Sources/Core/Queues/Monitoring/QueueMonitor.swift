@@ -35,6 +35,7 @@ final class QueueMonitor {
     private(set) var noticeTracker = NoticeTracker()
     private(set) var unroutable = UnroutableTracker()
     private(set) var sampler = QueueSampler()
+    private(set) var spares = SpareTracker()
     private var nextSample = Instant.zero
 
     init(_ context: QueueContext) { self.context = context }
@@ -55,14 +56,24 @@ final class QueueMonitor {
         events.add(.dropped(reason), of: exchange, count: 1)
     }
 
-    /// Reports a message that has reached no queue. `message` is nil if it was not read.
-    func onUnroutable(_ message: QueueMessage?, at exchange: QueueName, from publisher: UnroutableDrops.Publisher?) {
-        if let message, !unroutable.isLoss(message, at: exchange, context) {
-            return events.add(.noListener, of: exchange, count: 1)
-        }
-        onDropped(.unroutable, at: exchange)
-        unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, context)
+    func isLoss(_ message: QueueMessage, at exchange: QueueName) -> Bool {
+        unroutable.isLoss(message, at: exchange, context)
     }
+
+    /// Reports a message that has reached no queue. `message` is nil if it was not read, and `keptIn` if it is dropped.
+    func onUnroutable(
+        _ message: QueueMessage?, at exchange: QueueName, from publisher: UnroutableDrops.Publisher?,
+        keptIn: ByteString? = nil
+    ) {
+        if let message, !isLoss(message, at: exchange) {
+            return keptIn == nil ? events.add(.noListener, of: exchange, count: 1) : ()
+        }
+        if keptIn == nil { onDropped(.unroutable, at: exchange) }
+        unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, keptIn: keptIn, context)
+    }
+
+    func onSpareKept(in queue: LeaderQueue) { spares.onKept(in: queue, now: context.now) }
+    func onSpareDropped(in queue: LeaderQueue) { spares.onDropped(in: queue, now: context.now) }
 
     func onReturned(_ message: QueueMessage, at exchange: QueueName, to publisher: UnroutableDrops.Publisher) {
         guard unroutable.isLoss(message, at: exchange, context) else { return }
@@ -83,8 +94,8 @@ final class QueueMonitor {
 
     func onDeleting(_ queue: LeaderQueue) { unroutable.onDeleting(queue, context) }
 
-    func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: Obstacle) {
-        events.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
+    func onDiverted(from source: QueueName, to fallback: LeaderQueue, _ reason: Obstacle) {
+        events.add(.diverted(to: fallback.name.name, reason), of: source, count: 1)
     }
 
     func onDeleted(_ queue: LeaderQueue) {
@@ -121,6 +132,7 @@ final class QueueMonitor {
         sampler.sample(time: context.agreedMilliseconds)
         noticeTracker.prune()
         unroutable.prune(now: now)
+        spares.prune(now: now)
     }
 
     func close() {
@@ -128,5 +140,6 @@ final class QueueMonitor {
         noticeTracker = NoticeTracker()
         unroutable = UnroutableTracker()
         sampler = QueueSampler()
+        spares = SpareTracker()
     }
 }

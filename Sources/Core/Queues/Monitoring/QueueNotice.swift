@@ -10,6 +10,10 @@ package enum QueueNotice: Equatable, Sendable {
     case growingQueue(QueueName, count: Int64)
     /// The queue gets messages faster than its consumers take them. This many are ready.
     case slowConsumers(QueueName, count: Int64)
+    /// The queue has got spare messages. This many messages are ready.
+    case messagesKept(QueueName, count: Int64)
+    /// The queue has begun to drop spare messages.
+    case spareDropped(QueueName)
 }
 
 /// The `NoticeTracker`'s state for one queue.

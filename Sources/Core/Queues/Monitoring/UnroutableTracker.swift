@@ -24,12 +24,18 @@ package struct UnroutableDrops: Sendable {
     package let exchange: QueueName
     /// Whether the messages went back to their publishers, which may or may not have noticed.
     package let isReturned: Bool
+    /// Name of the queue in which the latest message is kept as spare; nil if the messages are not kept.
+    package fileprivate(set) var keptIn: ByteString?
     package fileprivate(set) var count: Int64 = 0
     /// The latest distinct routing keys, oldest first. `publisher` is nil for a delayed message.
     package fileprivate(set) var examples: [(key: ByteString, publisher: Publisher?)] = []
     /// Whether a message was delayed. It was confirmed long ago, so it counts even if its exchange is deleted.
     package fileprivate(set) var includesDelayed = false
+    fileprivate var firstAt = Instant.zero
     fileprivate var lastAt = Instant.zero
+
+    /// Whether messages have been kept for so long that the application probably uses unbound keys as a filter.
+    package var isRoutine: Bool { keptIn != nil && lastAt - firstAt >= SpareTracker.reportTime }
 }
 
 /// Decides which unroutable messages are losses, and remembers those. A message is no loss if it was meant only for
@@ -48,6 +54,7 @@ struct UnroutableTracker {
 
     private var drops: [QueueName: UnroutableDrops] = [:]
     private var returns: [QueueName: UnroutableDrops] = [:]
+    private var kept: [QueueName: UnroutableDrops] = [:]
     /// Digests of the exchanges and routing keys that led to temporary queues which are deleted now.
     private var departed: (current: Set<UInt64>, previous: Set<UInt64>, since: Instant) = ([], [], .zero)
     private var audiences = AudienceCache()
@@ -110,9 +117,11 @@ struct UnroutableTracker {
 
     /// Records a loss. `key` is nil if it is unknown, and `publisher` is nil for a delayed message.
     mutating func addLoss(
-        at exchange: QueueName, key: ByteString?, publisher: UnroutableDrops.Publisher?, _ context: QueueContext
+        at exchange: QueueName, key: ByteString?, publisher: UnroutableDrops.Publisher?, keptIn: ByteString?,
+        _ context: QueueContext
     ) {
-        let new = UnroutableDrops(exchange: exchange, isReturned: false)
+        let new = UnroutableDrops(exchange: exchange, isReturned: false, keptIn: keptIn)
+        if keptIn != nil { return Self.add(to: &kept, new, key: key, publisher: publisher, context) }
         Self.add(to: &drops, new, key: key, publisher: publisher, context)
     }
 
@@ -136,6 +145,8 @@ struct UnroutableTracker {
         var entry = table.removeValue(forKey: exchange) ?? new
         entry.count += 1
         entry.lastAt = context.now
+        if entry.count == 1 { entry.firstAt = entry.lastAt }
+        entry.keptIn = new.keptIn
         if publisher == nil { entry.includesDelayed = true }
         if let key {
             entry.examples.removeAll { $0.key == key }
@@ -148,13 +159,14 @@ struct UnroutableTracker {
     mutating func prune(now: Instant) {
         drops = drops.filter { now - $0.value.lastAt < Self.quietTime }
         returns = returns.filter { now - $0.value.lastAt < Self.quietTime }
+        kept = kept.filter { now - $0.value.lastAt < Self.quietTime }
         if now - departed.since >= Self.departedLifetime { departed = ([], departed.current, now) }
     }
 
-    /// Losses and then returns within `age`, each sorted by exchange. Muted exchanges are left out.
+    /// Losses, kept messages and returns within `age`, each sorted by exchange. Muted exchanges are left out.
     func recent(within age: Duration?, _ context: QueueContext) -> [UnroutableDrops] {
         let broker = context.broker
-        return [drops, returns].flatMap { $0.values.sorted { $0.exchange < $1.exchange } }.filter { entry in
+        return [drops, kept, returns].flatMap { $0.values.sorted { $0.exchange < $1.exchange } }.filter { entry in
             let name = entry.exchange
             let exists = name.name.isEmpty || broker.routing[name] != nil
             return context.now - entry.lastAt < age ?? Self.quietTime && (exists || entry.includesDelayed)

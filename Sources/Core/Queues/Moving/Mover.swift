@@ -59,10 +59,13 @@ final class Mover {
     }
 
     /// Moves a message of a queue, which must be neither ready nor unacked. `reason` is nil unless it is a dead letter.
-    func move(_ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, _ reason: DeadLetterReason?)
-    {
+    /// `ids` is empty, or has the message's id for each target.
+    func move(
+        _ stored: StoredMessage, of queue: LeaderQueue, as publication: Publication, ids: [NewID?] = [],
+        _ reason: DeadLetterReason?
+    ) {
         log.ensureCapacity(for: publication.byteCount)
-        writer.store(publication)
+        writer.store(publication, ids: ids)
         log.settle(moved: queue.summary(of: stored), in: queue, to: publication.topics, reason)
     }
 

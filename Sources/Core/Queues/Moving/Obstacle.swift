@@ -5,6 +5,7 @@ import HoldfastBytes
 package enum Obstacle: Equatable, Sendable {
     case noExchange, missingExchange, noRoute, targetFull, cycle, denied, tooCostly, headersTooLarge, unreadable
     case lowDisk, diskQuota, overRateQuota, tooLarge, noDeadLetterQueue, noDelayQueue, noPendingList, undecidedID
+    case rejected, noBinding, noOrigin, missingTarget, forbiddenTarget
     case refused(BrokerError)
     case objection(String)
 
@@ -28,6 +29,11 @@ package enum Obstacle: Equatable, Sendable {
         case .noDelayQueue: "the delay queue is being created"
         case .noPendingList: "the pending list of a full queue is being created"
         case .undecidedID: "an open transaction has the message's id, or the memory for ids is full"
+        case .rejected: "a consumer has rejected the message, and the queue has no dead-letter exchange"
+        case .noBinding: "no queue matches the message's routing key"
+        case .noOrigin: "a client has published the message here, so the broker does not know where it came from"
+        case .missingTarget: "the message's queue no longer exists"
+        case .forbiddenTarget: "the user may not write to the message's queue or exchange"
         case .refused(let error): "\(error)"
         case .objection(let text): text
         }

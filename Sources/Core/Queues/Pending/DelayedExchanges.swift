@@ -9,6 +9,7 @@ import HoldfastRecords
 struct DelayedExchanges: Moving {
     let mover: Mover
     let lists: PendingListMover
+    let spares: SpareKeeper
 
     /// Adds a message to its queues, and leaves room for `record` in the entry. Returns the reason if some queues must
     /// get the message later. Updates `envelope.fullQueues`.
@@ -16,6 +17,7 @@ struct DelayedExchanges: Moving {
         -> Obstacle?
     {
         let full = envelope.fullQueues
+        let sender = context.broker.owner(ofRecordsIn: envelope.target.topic) ?? .cluster
         let isGone = { [self] in registry.queue($0) == nil || router.isBeingDeleted($0) }
         var message = QueueMessage.empty
         _ = try message.replace(envelope: record.headers.first?.value ?? .empty, body: record.value ?? .empty)
@@ -43,7 +45,18 @@ struct DelayedExchanges: Moving {
         }
         publication.queues.removeAll(where: isGone)
         guard !publication.queues.isEmpty else {
-            log.countUnroutable(message, at: name, from: nil)
+            guard full.isEmpty else {
+                log.countUnroutable(message, at: name, from: nil)
+                return nil
+            }
+            // An exchange before the delayed one has routed the message already.
+            publication.message.exchange = name.name
+            publication.history = stored
+            guard
+                let copy = spares.copy(
+                    ofUnroutable: publication.message, in: name.host, from: sender, isConfirmed: true)
+            else { return .noDeadLetterQueue }
+            spares.keep(publication, as: copy, in: name.host, from: nil)
             return nil
         }
         let copies = Int(history.copies)
@@ -58,7 +71,6 @@ struct DelayedExchanges: Moving {
             if isExcessive || copies * count > limits.maximumQueuesPerMessage { return .tooCostly }
             if mover.charge(0, to: history.payer) > 0 { return .overRateQuota }
         }
-        let sender = context.broker.owner(ofRecordsIn: envelope.target.topic) ?? .cluster
         let bytes = record.sizeInBatch + 8 * count
         return store(publication, history, from: sender, besides: bytes, full: &envelope.fullQueues)
     }

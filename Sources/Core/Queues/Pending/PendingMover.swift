@@ -131,7 +131,8 @@ final class PendingMover: Moving {
         }
         let wait = waits[obstacle == .undecidedID ? 1 : 0]
         let stays = isEarly && envelope.fullQueues == message.envelope.fullQueues
-        guard obstacle != .noPendingList, let key = stays ? queue.key : next(wait) else { return .waiting }
+        guard obstacle != .noPendingList, obstacle != .noDeadLetterQueue, let key = stays ? queue.key : next(wait)
+        else { return .waiting }
         note(obstacle, of: envelope, in: key, for: .milliseconds(stays ? wait / 2 : wait))
         if stays { return obstacle == .overRateQuota ? .waiting : .postponed }
         envelope.event = .age(milliseconds: wait, refusals: refusals + 1)

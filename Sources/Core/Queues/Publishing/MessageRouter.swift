@@ -38,7 +38,9 @@ final class MessageRouter {
             throw .tooCostlyToRoute(maximumQueues: context.settings.maximumQueuesPerMessage)
         }
         if found.isInImport { throw .exchangeInImport }
-        let stored = history(of: given, by: publisher, host: host, for: found.queues)
+        var stored = history(of: given, by: publisher, host: host, for: found.queues)
+        // The message may be kept and routed again, and must then stay out of the forbidden queues.
+        if found.isDenied, found.queues.isEmpty { stored = history(of: given, by: publisher, host: host).encode() }
         var delayed: DelayedCopies?
         if !found.delaying.isEmpty {
             delayed = try DelayedCopies(

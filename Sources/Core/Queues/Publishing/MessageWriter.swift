@@ -53,7 +53,7 @@ final class MessageWriter {
         }
         // Dead letters that are stuck in the backlog count, too. Otherwise the limit would not bound the queue's size.
         var stuck = MessageVolume()
-        if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
+        if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: { $0.kind == .limits }) {
             stuck = MessageVolume(count: backlog.count, bytes: backlog.bytes)
         }
         // Dead letters that wait in the pending lists of other queues count only against new messages. Otherwise two

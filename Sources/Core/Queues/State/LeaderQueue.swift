@@ -33,6 +33,8 @@ final class LeaderQueue {
     var marks: QueueState.Marks = []
     var restored = RestoredMessages()
     var isDeleted = false
+    /// Value of `QueueState.isTemporary`, once it is needed.
+    var isTemporary: Bool?
 
     var messages: ReadyMessages
     var assigned = AssignedMessages()
@@ -143,9 +145,14 @@ final class LeaderQueue {
         !messages.ready.isEmpty && !(messages.mustCloseGaps && Int64(unacked.count) + pendingDeadLetters >= 64)
     }
 
+    func backlogKind(for reason: DeadLetterReason) -> DeadLetterBacklog.Kind {
+        reason.isLimit ? .limits : reason == .rejected && settings.deadLetterExchange == nil ? .spare : .failures
+    }
+
     func backlog(for reason: DeadLetterReason) -> DeadLetterBacklog {
-        if let found = backlogs.first(where: { $0.isForLimits == reason.isLimit }) { return found }
-        backlogs.append(DeadLetterBacklog(isForLimits: reason.isLimit))
+        let kind = backlogKind(for: reason)
+        if let found = backlogs.first(where: { $0.kind == kind }) { return found }
+        backlogs.append(DeadLetterBacklog(kind))
         return backlogs[backlogs.count - 1]
     }
 
@@ -299,12 +306,12 @@ struct QueueWaiters {
     /// A request that waits for the first ready message.
     enum Request {
         case get(ConsumerOptions, Timeout, QueueReply<(delivery: Delivery, ready: Int)?>)
-        case redrive(Redrive)
+        case transfer(RunningTransfer)
 
         func fail(_ error: QueueError) {
             switch self {
             case .get(_, _, let reply): reply(.failure(error))
-            case .redrive(let redrive): redrive.reply(.failure(error))
+            case .transfer(let transfer): transfer.reply(.failure(error))
             }
         }
     }

@@ -120,7 +120,7 @@ package final class PolicyPreview {
     private func countPending(for queue: LeaderQueue, from old: QueueSettings, to new: QueueSettings) {
         let isRerouted = new.deadLetterExchange != old.deadLetterExchange || new.deadLetterKey != old.deadLetterKey
         if !new.isAtLeastOnce, old.isAtLeastOnce || isRerouted,
-            let count = queue.backlogs.first(where: \.isForLimits)?.count, count > 0
+            let count = queue.backlogs.first(where: { $0.kind == .limits })?.count, count > 0
         {
             dropped = dropped + count
             isExact = false

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastMonitoring
 import HoldfastQueueSessions
+import HoldfastQueues
 
 /// Permission that a user needs for a route of the admin API. It is the permission that the same operation needs over
 /// Kafka or AMQP. `PermissionCheck` decides it.
@@ -24,18 +25,20 @@ enum AdminPermission: Sendable {
     /// Any permission in the virtual host that the request names. Without one, the host seems not to exist.
     case virtualHost
     // The following permissions depend on several parameters.
-    case readMessages, outcome, history, policy
+    case readMessages, outcome, history, policy, moveTarget
 }
 
 /// Kind of the `QueueRequest` that a route stands for.
 enum QueueOperation {
     case inspectQueue, declareQueue, purge, deleteQueue, inspectExchange, declareExchange, deleteExchange, bind, unbind
+    case take
 
     /// Reads the parameters on which the request's permissions depend.
     func request(_ parameters: inout Parameters) throws(AdminError) -> QueueRequest {
         switch self {
         case .inspectQueue: .inspectQueue(try parameters.qualifiedName())
         case .declareQueue: .declareQueue(try parameters.queue(), isExclusive: false)
+        case .take: .get(try parameters.qualifiedName(), ConsumerOptions())
         case .purge: .purge(try parameters.qualifiedName())
         case .deleteQueue: .deleteQueue(try parameters.qualifiedName(), ifUnused: false, ifEmpty: false)
         case .inspectExchange: .inspectExchange(try parameters.qualifiedName())

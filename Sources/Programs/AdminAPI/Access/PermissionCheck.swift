@@ -72,6 +72,10 @@ package struct PermissionCheck {
         case .history:
             let isGroup = try parameters.choice("kind", "topic", "group") == "group"
             try require(isGroup ? .group(.describe) : .topic(.describe), &parameters)
+        case .moveTarget:
+            let target = try parameters.moveTarget(besides: try parameters.qualifiedName())
+            let isAllowed = TransferCaller(permissions: permissions).mayPublish(to: target, isExchange: false)
+            if !isAllowed { throw refusal("write", target.label()) }
         case .policy:
             let host = try parameters.qualifiedName().host
             let hasTag = tags.contains("policymaker") || tags.contains("administrator")
@@ -152,7 +156,7 @@ extension QueueRequest {
     fileprivate var changedQueue: QueueName? {
         switch self {
         case .declareQueue(let queue, _): queue.name
-        case .purge(let name), .deleteQueue(let name, _, _): name
+        case .purge(let name), .deleteQueue(let name, _, _), .get(let name, _): name
         case .bind(let binding), .unbind(let binding):
             binding.target == .queue ? binding.source.sibling(binding.destination) : nil
         default: nil

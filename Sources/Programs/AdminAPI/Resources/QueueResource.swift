@@ -100,7 +100,9 @@ package final class QueueResource: AdminHandler {
         let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
         let dedup = broker.number(ofQueue: name).flatMap(dedupDocument)
+        let way = WayBack(from: report.declaration, broker)
         let usage: Report<QueueFields> = [
+            \.wayBack: way?.command(for: name), \.errorsOf: way?.target,
             \.bytes: bytes ?? 0, \.dedup: dedup, \.subscribers: subscriberRows, \.restoredCopy: report.isRestoredCopy,
             \.effectiveArguments: report.policy?.merged(into: report.declaration.arguments).json,
         ]
@@ -140,14 +142,6 @@ package final class QueueResource: AdminHandler {
             manager.delete(
                 queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: operatorClient, permit: permit,
                 completion(respond) { [\.messages: $0] })
-        }
-    }
-
-    func redrive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let name = try parameters.qualifiedName()
-        let limit = try parameters.limit()
-        try changeQueues(parameters, respond) { [self] manager in
-            manager.redrive(name, limit: limit, completion(respond) { [\.moved: $0.moved, \.left: $0.left] })
         }
     }
 

@@ -8,6 +8,7 @@ extension Admin {
     private static let horizon = Duration.minutes(10)
     private static let removingSettings = [
         "retention.ms", "retention.bytes", "cleanup.policy", "holdfast.retention.keep.unread", "remote.storage.enable",
+        "min.compaction.lag.ms", "delete.retention.ms",
     ]
 
     /// Upper bound for the records that a topic keeps now, and may remove as soon as its settings have changed. A nil
@@ -29,7 +30,14 @@ extension Admin {
         func turnsOff(_ name: String) -> Bool { old(name) == "true" && new(name).lowercased() != "true" }
 
         var ranges = try await ranges(of: topic, only: nil).filter { $0.range.count > 0 }
-        if gains("compact") || turnsOff("remote.storage.enable") { return ranges.reduce(0) { $0 &+ $1.range.count } }
+        let compactsSooner =
+            has("compact", new("cleanup.policy"))
+            && ["min.compaction.lag.ms", "delete.retention.ms"].contains {
+                limit(new($0)) < min(limit(old($0)), Self.horizon.wholeMilliseconds)
+            }
+        if gains("compact") || compactsSooner || turnsOff("remote.storage.enable") {
+            return ranges.reduce(0) { $0 &+ $1.range.count }
+        }
         guard has("delete", new("cleanup.policy")) else { return 0 }
         let deletesMore = gains("delete") || turnsOff("holdfast.retention.keep.unread")
         var count: Int64 = 0

@@ -3,7 +3,7 @@ import HoldfastReports
 
 extension Command {
     static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)
-    private static let queueFlags = [.vhost, .json] + Flag.cluster
+    static let queueFlags = [.vhost, .json] + Flag.cluster
 
     static let queueList = Command(
         "queue list", "list queues",
@@ -15,8 +15,8 @@ extension Command {
               PENDING      messages that do not fit into a full queue yet; shown only if there are any
               IN/S, OUT/S  messages published and delivered per second
               REDELIVERED  deliveries with the 'redelivered' flag, under the current leader
-              DEAD         messages dead-lettered under the current leader
-              DROPPED      messages removed without an ack under the current leader; 'queue describe' shows why
+              DEAD         messages dead-lettered
+              DROPPED      messages removed without an ack; 'queue describe' shows why
               OLDEST       age of the oldest unacked message
             """,
         examples: ["holdfast queue list --vhost shop"]
@@ -30,7 +30,7 @@ extension Command {
     static let queueDescribe = Command(
         "queue describe", "show a queue's messages, consumers, arguments and bindings",
         flags: [queueFlag] + queueFlags,
-        details: "The published, delivered, acked and dropped counters reset when the leader changes.",
+        details: "The published, delivered and acked counters reset when the leader changes.",
         examples: ["holdfast queue describe jobs"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
@@ -48,13 +48,15 @@ extension Command {
     }
 
     static let queuePurge = Command(
-        "queue purge", "delete the ready messages in a queue", flags: [queueFlag, .yes] + queueFlags,
+        "queue purge", "delete the ready messages in a queue, or some of them",
+        flags: [queueFlag] + MessageChoice.flags + [.yes] + queueFlags,
         details: """
-            Dead letters that have raised an alarm are also deleted. Messages held by consumers are kept. Pending
-            messages that did not fit into the full queue then enter it.
+            Messages held by consumers are kept. A purge of the whole queue also deletes the dead letters that have
+            raised an alarm. Pending messages that did not fit into the full queue then enter it.
             """,
-        examples: ["holdfast queue purge jobs"]
+        examples: ["holdfast queue purge jobs", "holdfast queue purge dlq.jobs --offset 17"]
     ) { arguments throws(CommandError) in
+        if let offsets = try MessageChoice.offsets(arguments) { return try deleteMessages(at: offsets, arguments) }
         var admin = try QueueAdmin(arguments, about: "queue")
         if arguments.needsConsent {
             let queue = try admin.queue()
@@ -91,41 +93,6 @@ extension Command {
             [("ifUnused", .bool(arguments.has("if-unused"))), ("ifEmpty", .bool(arguments.has("if-empty")))])
         let count = NumberText.count(response.messages, "ready message")
         return try admin.print(response, or: "deleted queue '\(try arguments.text("queue"))' with \(count)\n")
-    }
-
-    static let queueRedrive = Command(
-        "queue redrive", "move dead letters back to their original queues",
-        flags: [
-            queueFlag,
-            Flag(
-                "limit", "N", "maximum number of messages to move [all current dead letters]"),
-        ] + queueFlags,
-        details: """
-            NAME is the dead-letter queue. Each message moves atomically, so it is always in exactly one of the two
-            queues. The exit code is 1 if a message cannot be moved, because its queue is full or deleted. Messages
-            that a client published directly to NAME are never moved, regardless of their x-death header.
-            """,
-        examples: ["holdfast queue redrive dlq.jobs"]
-    ) { arguments throws(CommandError) in
-        var admin = try QueueAdmin(arguments, about: "queue")
-        let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
-        // Move at most as many messages as are there now. A moved message may fail and be dead-lettered again at once,
-        // so the loop might otherwise never end.
-        let wanted = min(limit, try admin.queue().ready)
-        var moved: Int64 = 0
-        var left: Int64 = 0
-        while moved < wanted {
-            let response = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
-            left = response.left
-            if response.moved <= 0 { break }
-            moved += response.moved
-        }
-        let isStuck = moved < wanted && left > 0
-        let text =
-            "moved \(messages(moved)); \(left.grouped) left in queue '\(try arguments.text("queue"))'\n"
-            + (isStuck ? "The broker did not dead-letter these messages, or their queue is full or deleted.\n" : "")
-        _ = try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
-        return isStuck ? 1 : 0
     }
 
     static let queueResumeExpiry = Command(
@@ -176,5 +143,5 @@ extension Command {
         queues.flatMap { [$0.ready, $0.unacked, $0.pending] }.reduce(0, +)
     }
 
-    private static func messages(_ count: Int64) -> String { NumberText.count(count, "message") }
+    static func messages(_ count: Int64) -> String { NumberText.count(count, "message") }
 }

@@ -40,7 +40,7 @@ enum QueueText {
             } ?? "off"
         let statistics: [[String]] = [
             ["ready", queue.cell(\.ready)], ["unacked", queue.cell(\.unacked)],
-            ["pending", queue.cell(\.pending)],
+            ["pending", queue.cell(\.pending)], ["spare", queue.cell(\.spare)],
             ["consumers", queue.cell(\.consumers)], ["oldest message", age(queue)],
             ["published", "\(queue.cell(\.published)) (\(queue.cell(\.publishedPerSecond))/s)"],
             ["delivered", "\(queue.cell(\.delivered)) (\(queue.cell(\.deliveredPerSecond))/s)"],
@@ -54,7 +54,8 @@ enum QueueText {
         let copy = isCopy ? "This queue is a restored copy. It uses no dead-letter exchange.\n" : ""
         let head =
             title("queue", queue, queue.exclusive ? ", exclusive" : "") + MessageCountText.lines(of: queue.counts)
-        return head + copy + alarm + "\n" + TextTable(rows: statistics).text
+        let way = queue.ready > 0 ? queue.wayBack.map { "To send its messages back: \($0.printable)\n" } : nil
+        return head + copy + alarm + (way ?? "") + "\n" + TextTable(rows: statistics).text
             + argumentsAndBindings(of: queue, effective: queue.effectiveArguments)
     }
 

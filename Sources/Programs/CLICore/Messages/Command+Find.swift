@@ -30,6 +30,7 @@ extension Command {
         "queue peek", "show the newest messages in a queue without removing them",
         flags: [
             queueFlag, Flag("contains", "TEXT", "show only messages that contain this text"),
+            Flag("id", "ID", "show only messages with this message id"),
             Flag("limit", "N", "stop after this many messages", default: "20"), .vhost, .json,
         ] + Flag.cluster,
         details: "Consumers are not affected. --json also shows properties, headers and dead-letter reasons.",

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastRecords
 import HoldfastSystemIO
 
 /// Settings for RabbitMQ clients.
@@ -31,6 +32,9 @@ struct AMQPConfiguration: ProtocolConfiguration {
                 "how long a consumer can hold a message before the web UI shows a warning", "120000",
                 in: 1...2_147_483_647),
             Setting(
+                "amqp-keep-spare-messages", "true|false",
+                "keep rejected and unroutable messages in dlq.<name> while there is room; set on all nodes", "true"),
+            Setting(
                 "amqp-max-message-bytes", "BYTES",
                 "maximum size of an AMQP message body; at most half of max-request-bytes", "16777216",
                 in: 1024...33_554_432),
@@ -40,7 +44,15 @@ struct AMQPConfiguration: ProtocolConfiguration {
     private var settings = AMQPSettings()
     private let maximumMessageBytes: Int
     private let hungConsumerTime: Duration
+    private let keepsSpareMessages: Bool
     private let virtualHosts: Set<ByteString>?
+
+    /// The property `message-id`, or the header of that name if a Kafka client has written the record.
+    static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString]) {
+        let properties = QueueMessage.read(record, of: topic).1
+        let header = record.headers.last { $0.name == "message-id" }?.value.map { ByteString($0) }
+        return ([], [properties.messageID ?? header].compactMap { $0 })
+    }
 
     static func asksForAuthentication(_ values: SettingValues) throws(ConfigurationError) -> Bool {
         try values.givenBoolean("amqp-authentication") == true
@@ -50,6 +62,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         let authentication = try values.givenBoolean("amqp-authentication")
         maximumMessageBytes = try values.integer("amqp-max-message-bytes")
         hungConsumerTime = .milliseconds(try values.integer("amqp-hung-consumer-ms"))
+        keepsSpareMessages = try values.boolean("amqp-keep-spare-messages")
         settings.heartbeatSeconds = UInt16(try values.integer("amqp-heartbeat-seconds"))
         settings.allowsRemoteGuests = try values.givenBoolean("amqp-remote-guests") == true
         let hosts = try values.text("amqp-vhosts")
@@ -94,6 +107,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         node.limits[.amqpMemory] = max(node.limits[.amqpMemory], 4 * maximumMessageBytes)
         node.virtualHosts = virtualHosts
         node.hungConsumerTime = hungConsumerTime
+        node.keepsSpareMessages = node.keepsSpareMessages && keepsSpareMessages
         let entryBytes = max(node.maximumQueueEntryBytes, 2 * maximumMessageBytes)
         node.maximumQueueEntryBytes = min(entryBytes, common.maximumRequestBytes)
     }

@@ -81,9 +81,11 @@ extension AdminHandler {
         var advice = loss.kind.advice
         switch loss.subject {
         case .queue:
+            if loss.kind == .failed { advice += " 'holdfast queue redrive' on its dead-letter queue returns them." }
             advice +=
                 " 'holdfast queue describe' shows its message counts. If this is intended, use 'holdfast alarm mute'."
         case .group(let name):
+            if loss.kind == .failed { advice += " 'holdfast group redrive \(name.shellWord ?? "GROUP")' returns them." }
             advice += " \(loss.kind == .skipped ? rereadAdvice(for: name) : "")"
             advice += "'holdfast group status' shows its message counts."
         case .deletedQueue, .transaction: break
@@ -117,15 +119,6 @@ extension AdminHandler {
             UInt64(clamping: losses.missed))
         page.counter(
             "holdfast_groups_skipped_total", "offsets skipped by groups", UInt64(clamping: losses.skipped))
-    }
-}
-
-extension ByteString {
-    /// The name, if an operator can safely paste it into a shell; otherwise nil.
-    fileprivate var shellWord: String? {
-        let text = escaped
-        let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-%:/@".contains($0)) }
-        return isPlain && count <= 255 && text.first != "-" ? text : nil
     }
 }
 
@@ -191,7 +184,7 @@ extension RecentLosses.Kind {
         case .compacted: "Speed up its consumers, enlarge the disks, or set min.compaction.lag.ms."
         case .undeliverable: "Bind a queue with room to its dead-letter exchange."
         case .dropped: "Start or fix its consumers, or give it a dead-letter exchange with 'holdfast policy set'."
-        case .failed: "Fix its consumers, and then redrive the dead letters."
+        case .failed: "Fix its consumers, which keep making dead letters."
         case .queueExpired: "Remove x-expires, or keep a consumer running."
         case .purged: "If an application does that when it starts, remove the call."
         case .deleted:

@@ -31,7 +31,7 @@ extension AdminHandler {
     /// Alarms of at most five exchanges.
     var unroutableAlarms: [Alarm] {
         let drops = replica.leader?.queues?.unroutableDrops(within: context.configuration.lossAlarmTime).drops
-        return (drops ?? []).filter { !$0.isReturned }.prefix(5).map(Alarm.init)
+        return (drops ?? []).filter { !$0.isReturned && !$0.isRoutine }.prefix(5).map(Alarm.init)
     }
 
     /// At most five notices of each kind.
@@ -51,13 +51,36 @@ extension AdminHandler {
                     text: "Queue \(queue.quotedWithHost) is growing faster than its consumers can drain it. "
                         + "\(count.grouped) messages are waiting.",
                     advice: "Start more consumers, or speed them up. 'holdfast queue consumers' shows them.")
+            case .messagesKept(let queue, let count):
+                return Alarm(
+                    code: .messagesKept, subject: .init(queue: queue),
+                    text: "Queue \(queue.quotedWithHost) is keeping rejected or undeliverable messages for up to seven "
+                        + "days. \(count.grouped) are waiting.",
+                    advice:
+                        "Fix the cause, and run '\(WayBack.redrive.command(for: queue))'. "
+                        + "If they may be lost, mute the queue."
+                )
+            case .spareDropped(let queue):
+                return Alarm(
+                    code: .queueDrops, subject: .init(queue: queue),
+                    text:
+                        "Queue \(queue.quotedWithHost) is dropping its oldest spare messages, for their age or "
+                        + "for space.",
+                    advice:
+                        "To save the others, run '\(WayBack.redrive.command(for: queue))'. "
+                        + "If they may be lost, mute the queue."
+                )
             case .growingQueue(let queue, let count):
+                let way = broker.number(ofQueue: queue).flatMap(broker.queue).flatMap {
+                    WayBack(from: $0.declaration, broker)
+                }
+                let remedy = way.map { "Fix the cause, and run '\($0.command(for: queue))'." } ?? "Start a consumer."
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
                     text:
                         "Queue \(queue.quotedWithHost) is growing and has no consumer. "
                         + "\(count.grouped) messages are waiting.",
-                    advice: "Start a consumer. If the queue is meant to collect messages, mute it.")
+                    advice: remedy + " If the queue is meant to collect messages, mute it.")
             }
         }
     }
@@ -80,6 +103,19 @@ extension Alarm {
             ? "They are lost unless the publisher handles returns, which aio-pika and others do not by default."
             : "With the mandatory flag, a publisher that handles returns gets such messages back."
         let count = drops.count == 1 ? "1 message" : "\(drops.count.grouped) messages"
+        if let kept = drops.keptIn {
+            let command = WayBack.redrive.command(for: drops.exchange.sibling(kept))
+            self.init(
+                code: .unroutable, subject: subject,
+                text:
+                    "The \(subject.label) could not route \(count), because \(cause). "
+                    + "They are kept for up to seven days.",
+                advice:
+                    "Correct the routing key, or \(remedy). Then run '\(command)'. "
+                    + "If messages with any key may be lost at this "
+                    + "exchange, use 'holdfast alarm mute'.")
+            return
+        }
         self.init(
             code: .unroutable, subject: subject,
             text: "The \(subject.label) has \(drops.isReturned ? "returned" : "dropped") \(count), because \(cause).",

@@ -5,6 +5,7 @@ extension AlarmCode {
         .hungConsumer,
         .retentionNearsGroup,
         .queueGrows,
+        .messagesKept,
         .groupFallsBehind,
         .retriesUnread,
         .compactedEarly,
@@ -48,7 +49,8 @@ extension AlarmCode {
             .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
             .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
             .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
-            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished, .oauthKeysStale, .upgradeUnfinished:
+            .transactionTimedOut, .bucketKeepsVersions, .importUnfinished, .oauthKeysStale, .upgradeUnfinished,
+            .messagesKept:
             .none
         }
     }
@@ -72,7 +74,7 @@ extension AlarmCode {
         case .queueGrows, .retriesUnread: .seconds(45)
         case .messageKeepsFailing, .deadLettersWait, .messagesWaitForRoom, .moreQueues: .seconds(25)
         case .groupAtLimit, .groupDeadLettersBlocked, .groupFallsBehind: .seconds(25)
-        case .pendingMessageRefused, .delayedMessageWaits, .unroutable: .seconds(25)
+        case .pendingMessageRefused, .delayedMessageWaits, .unroutable, .messagesKept: .seconds(25)
         case .tooFewCopies, .groupConflict: .seconds(5)
         default: .zero
         }

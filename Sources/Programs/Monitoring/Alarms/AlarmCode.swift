@@ -82,6 +82,7 @@ package enum AlarmCode: String, CaseIterable {
     case unroutable
     case messagesDiscarded = "messages-discarded"
     case queueGrows = "queue-grows"
+    case messagesKept = "messages-kept"
     case groupFallsBehind = "group-falls-behind"
     case retriesUnread = "retries-unread"
 

@@ -106,7 +106,8 @@ package final class Doctor: AdminHandler {
 
     private static func finding(of drops: UnroutableDrops, for caller: AdminCaller) -> Finding {
         let alarm = Alarm(drops).redacted(for: caller)
-        return drops.isReturned ? Finding(.returned, alarm) : Finding(.unroutable, alarm, lost: drops.count)
+        return drops.isReturned
+            ? Finding(.returned, alarm) : Finding(.unroutable, alarm, lost: drops.keptIn == nil ? drops.count : 0)
     }
 
     private func heldBack(by alarms: [Alarm], for caller: AdminCaller) -> [Finding] {
@@ -177,15 +178,19 @@ package final class Doctor: AdminHandler {
     private func findings(ofTopic number: UInt32, _ manager: QueueManager) -> [Finding] {
         if let queue = broker.queue(ofTopic: number) {
             let name = queue.declaration.name
-            if broker.isMuted(name) || name.belongsToForwarder { return [] }
+            if broker.isMuted(queue.declaration) || name.belongsToForwarder { return [] }
             let isFallback = broker.isFallbackQueue(name, queue.declaration.arguments)
-            let held = isFallback ? deadLetters(in: number, of: .init(queue: name), redrivenBy: "queue") : []
+            let held =
+                isFallback
+                ? deadLetters(in: number, of: .init(queue: name), command: WayBack.redrive.command(for: name)) : []
             return held + drops(of: queue, manager) + repeatedIDs(in: number, of: .init(queue: name))
         }
         guard let name = broker.name(ofTopic: number) else { return [] }
         var found =
             Subscription.group(ofDeadLetterTopic: name).map {
-                deadLetters(in: number, of: .init(kind: .group, name: $0), redrivenBy: "group")
+                deadLetters(
+                    in: number, of: .init(kind: .group, name: $0),
+                    command: "holdfast group redrive \($0.shellWord ?? "GROUP")")
             } ?? []
         if broker.settings(ofTopic: number).usesAsyncFlush {
             let subject = Alarm.Subject(kind: .topic, name: name)
@@ -212,7 +217,7 @@ package final class Doctor: AdminHandler {
     }
 
     /// Reports dead letters in a queue or topic that the broker has created, and that the user may not know of.
-    private func deadLetters(in topic: UInt32, of subject: Alarm.Subject, redrivenBy noun: String) -> [Finding] {
+    private func deadLetters(in topic: UInt32, of subject: Alarm.Subject, command: String) -> [Finding] {
         let count = broker.size(ofTopic: topic).records
         guard count > 0, !broker.hasReaders(ofTopic: topic) else { return [] }
         let letters = count == 1 ? "1 dead letter" : "\(count.grouped) dead letters"
@@ -220,7 +225,7 @@ package final class Doctor: AdminHandler {
             Finding(
                 code: .deadLetters, subject: subject,
                 text: "The \(subject.label) has \(letters), which no consumer "
-                    + "has processed.", fix: "Fix the cause, and run 'holdfast \(noun) redrive'.")
+                    + "has processed.", fix: "Fix the cause, and run '\(command)'.")
         ]
     }
 

@@ -9,6 +9,7 @@ import { go, link, queueLink } from "./route.js";
 
 const HOUR = 3_600_000;
 const MOST_REDRIVEN = 1000;
+const MOST_MOVED = 50_000;
 
 const optionalNumber = (text) => (text ? Number(text) : undefined);
 
@@ -133,17 +134,45 @@ export const mute = ({ kind, name, vhost }, mutes = true) => ask({
   },
 });
 
-const redriveLimit = (available) => field("At most this many", "limit", {
-  type: "number", min: 1, max: MOST_REDRIVEN, value: Math.min(available || 1, MOST_REDRIVEN), required: true,
+const redriveLimit = (available, most = MOST_REDRIVEN) => field("At most this many", "limit", {
+  type: "number", min: 1, max: most, value: Math.min(available || 1, most), required: true,
 });
 
-export const redrive = ({ name, vhost, ready }) => ask({
-  title: `Move the dead letters in ${name} back?`, confirm: "Move them back",
-  text: "Each returns to the queue that it came from, oldest first. Its consumers will receive it again.",
-  fields: () => redriveLimit(ready),
-  async run({ limit }) {
-    const { moved, left } = await post("queue/redrive", { name, vhost, limit: Number(limit) });
-    return `${plural(moved, "message")} moved back.${left ? ` ${count(left)} could not be moved.` : ""}`;
+/** Moves the message at `offset`, or else the oldest `limit` messages. Returns a text that tells what was done. */
+async function transfer(path, request, offset, limit) {
+  const choice = offset === undefined ? { limit: Number(limit) } : { offsets: [offset] };
+  const { moved, left, obstacle } = await post(path, { ...request, ...choice });
+  if (!moved && obstacle) throw new Error(`Nothing was moved, because ${obstacle}.`);
+  if (!moved && choice.offsets) throw new Error("A consumer holds the message, or it is gone.");
+  return `${plural(moved, "message")} ${request.to ? "moved" : "moved back"}.`
+    + (obstacle ? ` ${count(left)} stay because ${obstacle}.` : "");
+}
+
+export const redrive = ({ name, vhost, ready }, offset) => ask({
+  title: offset === undefined ? `Move the dead letters in ${name} back?` : `Move message ${offset} back?`,
+  confirm: offset === undefined ? "Move them back" : "Move it back",
+  text: "A dead letter returns to the queue that it came from, and an unroutable message is routed again.",
+  fields: () => offset === undefined && redriveLimit(ready, MOST_MOVED),
+  run: ({ limit }) => transfer("queue/redrive", { name, vhost }, offset, limit),
+});
+
+export const moveMessages = ({ name, vhost, ready, errorsOf }, offset) => ask({
+  title: offset === undefined ? `Move the messages in ${name}?` : `Move message ${offset}?`, confirm: "Move",
+  text: "Messages keep their order and all their properties. Those that do not fit into the target stay here.",
+  fields: () => [
+    field("To queue", "to", { value: errorsOf ?? "", required: true }),
+    offset === undefined && redriveLimit(ready, MOST_MOVED),
+  ],
+  run: ({ to, limit }) => transfer("queue/move", { name, vhost, to }, offset, limit),
+});
+
+export const deleteMessage = ({ name, vhost }, offset) => ask({
+  title: `Delete message ${offset} of ${name}?`, confirm: "Delete message", isDangerous: true,
+  text: "No consumer will receive it. It cannot be undone.",
+  async run() {
+    const { moved } = await post("queue/delete-messages", { name, vhost, offsets: [offset] });
+    if (!moved) throw new Error("A consumer holds the message, or it is gone.");
+    return "The message was deleted.";
   },
 });
 

@@ -3,12 +3,13 @@
 // A source is { name, topic, partitions, queue }. `topic` is its name in the API, and `queue` is set for a queue.
 // A topic also has `ends`: rows of its first partitions, which tell how many messages are newer than a page.
 
+import { deleteMessage, moveMessages, redrive } from "./actions.js";
 import { get, reload, watch } from "./api.js";
 import { h } from "./dom.js";
 import { brief, bytes, clock, plural, recent, sentence, ZONE } from "./format.js";
 import { icon } from "./icons.js";
 import { messageParts, needsToken, oneMessage, payloadOf } from "./message.js";
-import { badge, button, choices, empty, muted, step, submitted, switcher, table } from "./parts.js";
+import { badge, button, choices, empty, menu, muted, step, submitted, switcher, table } from "./parts.js";
 import { changed, go, link, query, route } from "./route.js";
 
 const LIMIT = 50;
@@ -22,7 +23,7 @@ const MOST_PARTITIONS = 64;
 const WAYS = {
   contains: { label: "Text", input: { placeholder: "In key, value or headers" }, ask: (contains) => ({ contains }) },
   key: { label: "Key", input: { placeholder: "The exact key" }, ask: (key) => ({ key }) },
-  id: { label: "Id", input: { placeholder: "RocketMQ's message id" }, ask: (id) => ({ id: id.trim() }) },
+  id: { label: "Id", input: { placeholder: "The message id" }, ask: (id) => ({ id: id.trim() }) },
   offset: {
     label: "Offset", input: { type: "number", min: 0, placeholder: "From this offset" },
     ask: (from) => ({ from, order: "oldest" }),
@@ -159,6 +160,10 @@ function footer({ messages, more, cursor, unreadable }, isOldestFirst) {
       step(isOldestFirst ? "Newer" : "Older", changed({ cursor }), more)));
 }
 
+const messageMenu = (queue, offset) => queue.arguments["x-queue-type"] !== "stream" && menu(
+  ["Move this message back", () => redrive(queue, offset)], ["Move this message", () => moveMessages(queue, offset)],
+  ["Delete this message", () => deleteMessage(queue, offset), "critical"]);
+
 function details(source, id, page) {
   const [partition, offset] = id.split("-");
   const listed = page?.messages.find((message) => idOf(message) === id);
@@ -173,6 +178,7 @@ function details(source, id, page) {
   return h("aside.card", { "aria-label": "Message" },
     h("header", h("h2", `Offset ${offset}`, source.partitions > 1 && muted(` in partition ${partition}`)),
       h("div.row", h("a.button.small", { href: trace }, icon("trace"), "Trace"),
+        source.queue && messageMenu(source.queue, Number(offset)),
         button(h("span.unseen", "Close"), close, { look: "small plain closer", symbol: "close" }))),
     messageParts(answer, source.queue?.vhost));
 }

@@ -1,6 +1,6 @@
 // The list of queues, and one queue.
 
-import { createQueue, deleteQueue, mute, purgeQueue, redrive, sendMessage } from "./actions.js";
+import { createQueue, deleteQueue, moveMessages, mute, purgeQueue, redrive, sendMessage } from "./actions.js";
 import { get, poll, watch } from "./api.js";
 import { bar, chart, growth, history } from "./chart.js";
 import { h } from "./dom.js";
@@ -21,6 +21,7 @@ const DROP_REASONS = {
   no_route: "Dead letter without a route", target_full: "Dead letter for a full queue",
   cycle: "Dead letter in a cycle", purged: "Purged", deleted: "Deleted with the queue",
   unroutable: "Published to no queue", reply_lost: "Direct reply without a receiver",
+  spare: "Spare, and too old or short of space",
 };
 
 const dropsCard = (drops = {}) => Object.keys(drops).length > 0 && card(
@@ -117,6 +118,7 @@ export function queueView() {
         figures(["Ready", count(queue.ready)], ["Unacked", count(queue.unacked)],
           ["Oldest", age(queue.oldestMilliseconds)], ["Size", bytes(queue.bytes)],
           ...(queue.pending > 0 ? [["Pending", count(queue.pending)]] : []),
+          ...(queue.spare > 0 ? [["Spare", count(queue.spare)]] : []),
           ...(queue.dropped > 0 ? [["Dropped", count(queue.dropped)]] : []),
           ...lines.slice(0, 2).map(({ label, series, tone }) => [label, flow(series, tone)])),
         countsCard(queue),
@@ -131,16 +133,19 @@ export function queueView() {
   ];
 }
 
-/** Moving messages back comes first in a queue whose newest message is a dead letter. */
+/** Moving messages comes first in an error queue, and in a queue whose newest message is a dead letter. */
 function actions(queue, source) {
   const newest = async (known) =>
     known ?? (await get("messages", { topic: queue.topic, limit: 1, maxBytes: 0 })).messages[0];
   const hasDeadLetters = queue.ready > 0 && watch(`newest of ${queue.topic}`, "", newest).data?.death;
-  const label = "Move dead letters back";
+  const back = ["Move dead letters back", () => redrive(queue)];
+  const move = ["Move messages", () => moveMessages(queue)];
+  const send = ["Send message", () => sendMessage(source)];
+  const byName = queue.ready > 0 && queue.wayBack && (queue.wayBack.includes(" --to ") ? move : back);
+  const first = hasDeadLetters ? back : byName || send;
   return [
-    hasDeadLetters && button(label, () => redrive(queue), { look: "primary", symbol: "back" }),
-    !hasDeadLetters && button("Send message", () => sendMessage(source), { look: "primary", symbol: "send" }),
-    menu(hasDeadLetters ? ["Send message", () => sendMessage(source)] : [label, () => redrive(queue)],
+    button(...first, { look: "primary", symbol: first === send ? "send" : "back" }),
+    menu(...[send, back, move].filter((action) => action !== first),
       [queue.muted ? "Unmute warnings" : "Mute warnings", () => mute({ ...queue, kind: "queue" }, !queue.muted)],
       ["Purge queue", () => purgeQueue(queue), "critical"], ["Delete queue", () => deleteQueue(queue), "critical"]),
   ];

@@ -131,8 +131,12 @@ package struct AMQPProperties: ProtocolProperties {
         return false
     }
 
-    package mutating func record(_ reason: Obstacle) {
-        decoded.headers?[Self.unroutedHeader] = .text(ByteString(reason.text))
+    package mutating func record(_ reason: Obstacle?) {
+        var headers = decoded.headers ?? [:]
+        if reason == nil, headers[Self.unroutedHeader] == nil { return }
+        decoded.headers = nil
+        headers[Self.unroutedHeader] = reason.map { .text(ByteString($0.text)) }
+        decoded.headers = headers.fields.isEmpty ? nil : headers
         encodeIfFitting()
     }
 

@@ -29,7 +29,7 @@ final class LeaderChannel {
     private(set) var isClosed = false
     private var lastTag: UInt64 = 0
     private var unacked = UnackedDeliveries<Unacked>()
-    private var staged: [(publication: Publication, options: PublishOptions)] = []
+    var staged: [(publication: Publication, options: PublishOptions)] = []
     /// Memory of the routes in `staged`, in bytes. The client's node limits the messages themselves.
     private var routeBytes = 0
     /// Size of the messages in `staged`, in bytes.
@@ -45,8 +45,6 @@ final class LeaderChannel {
     /// Whether acks, rejects and requeues are ignored, because an earlier publish has failed or was refused. Otherwise
     /// a worker's ack would remove a job whose result was not stored.
     var ignoresSettlements: Bool { hasFailed || unknownRefusal != nil }
-    /// Whether a spool can commit the staged messages even if their queues are full.
-    var hasPendingLists: Bool { manager.hasPendingLists(for: staged.lazy.map(\.publication)) }
 
     /// Returns a staged message whose id is in an open Kafka transaction, of `user` or else of any user.
     func undecidedMessage(awaiting user: Principal? = nil) -> Publication? {
@@ -55,13 +53,13 @@ final class LeaderChannel {
     }
 
     /// Finds a blocked queue for which the transaction must wait; see `SessionPublisher.awaitedQueue`.
-    func awaitedQueue(isFromSpool: Bool) -> UInt32? {
+    func awaitedQueue(_ assurance: Assurance) -> UInt32? {
         for (message, _) in staged {
             if let queue = manager.queueWithoutRoom(forIDOf: message) { return queue }
         }
         guard session.publisher.replica.diskQuotas.isExceeded else { return nil }
         for (message, _) in staged {
-            let queue = session.publisher.awaitedQueue(of: message, isConfirmed: false, isFromSpool: isFromSpool)
+            let queue = session.publisher.awaitedQueue(of: message, assurance)
             if queue != nil { return queue }
         }
         return nil
@@ -189,17 +187,16 @@ final class LeaderChannel {
         staged.append((publication, options))
     }
 
-    /// Gives the messages of a spool's transaction the times that its progress message lists.
-    func applySpoolTimes() {
-        guard !staged.isEmpty else { return }
-        let times = manager.takeTimes(from: &staged[staged.count - 1].publication)
-        for (position, time) in zip(staged.indices.dropLast(), times) { staged[position].publication.time = time }
-    }
-
-    /// Sets `Publication.isResult` for the messages of the transaction.
-    func markStaged(asResults areResults: Bool) {
-        guard session.publisher.replica.diskQuotas.isExceeded else { return }
-        for position in staged.indices { staged[position].publication.isResult = areResults }
+    /// Chooses the places for the staged messages that have no queue, by position; nil while a queue is being created.
+    func spareCopies() -> [Int: SpareCopy]? {
+        var copies: [Int: SpareCopy] = [:]
+        for (position, (publication, options)) in staged.enumerated() where manager.isUnroutableNow(publication) {
+            guard let found = session.publisher.spareCopies(ofUnroutable: publication, options.union(.confirmed)) else {
+                return nil
+            }
+            copies[position] = found.first
+        }
+        return copies
     }
 
     func rollBack() {
@@ -210,41 +207,34 @@ final class LeaderChannel {
     }
 
     /// Adds the whole transaction to the pending log entry, or nothing of it. Returns its outcome.
-    func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
+    func commit(_ settlements: [Settlement], _ rules: any CommitRules, spares: [Int: SpareCopy]) throws(QueueError)
+        -> OperationOutcome.Kind?
+    {
         defer { rollBack() }
         try session.publisher.permissions.requireLogin()
-        var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
+        let publications = try manager.withoutDeletedQueues(staged.map(\.publication))
         session.publisher.forgetPermissions()
         for (publication, options) in staged {
             try session.publisher.requirePermissions(toCommit: publication, options)
         }
         var copies = manager.neededCopies(of: publications.lazy.compactMap { $0 })
-        var progress: UInt32?
-        if isFromSpool, case var last?? = publications.last {
-            // A spool is never refused for too few nodes. It keeps its own copy until the others exist.
-            publications.removeLast()
-            manager.record(unrouted: publications.map { $0 == nil }, copies: &copies, in: &last)
-            progress = UInt32(publications.count)
-            publications.append(last)
-        } else if !manager.canStore(copies: copies) {
-            throw .notEnoughReplicas
-        }
+        let progress: UInt32?
+        if !spares.isEmpty { manager.ensureCapacity(for: 2 * stagedBytes) }
         var settled: [(delivery: Unacked, disposition: Disposition)] = []
         for settlement in settlements {
             unacked.remove(settlement.tags) { settled.append(($0, settlement.disposition)) }
         }
         do {
-            try manager.commit(
-                publications.compactMap { $0 }, settled.map { ($0.receipt, $1) },
-                payer: session.publisher.currentPayer(), awaiting: isFromSpool ? session.user : nil,
-                usesPendingLists: isFromSpool)
+            progress = try rules.commit(publications, settled.map { ($0.receipt, $1) }, copies: &copies, of: session)
         } catch {
             unacked.restore(settled.map(\.delivery))
             throw error
         }
         for (delivery, disposition) in settled { release(delivery, disposition) }
         let unrouted = publications.indices.filter { publications[$0] == nil }
-        for position in unrouted { session.countUnrouted(staged[position].publication, staged[position].options) }
+        for position in unrouted {
+            session.publisher.onUnrouted(staged[position].publication, staged[position].options, spares[position])
+        }
         let positions = unrouted.map { UInt32($0) }
         if copies > 0 { return .commitNeedsCopies(UInt8(clamping: copies), unrouted: positions, progress: progress) }
         return unrouted.isEmpty ? nil : .committed(unrouted: positions)

@@ -237,26 +237,10 @@ final class LeaderSession {
             return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: true)
         case .commit(let settlements, let isFromSpool):
             let channel = channel(entry.channel)
+            let rules: any CommitRules = isFromSpool ? SpoolRules() : ApplicationRules()
             do {
-                if !channel.hasFailed {
-                    if isFromSpool { channel.applySpoolTimes() }
-                    if !isFromSpool { channel.markStaged(asResults: allowance.covers(channel.stagedBytes)) }
-                    if awaitedQueue == nil { awaitedQueue = channel.awaitedQueue(isFromSpool: isFromSpool) }
-                    if channel.hasStagedMessages,
-                        try !requestWrite(of: channel.stagedBytes, on: channel, mayUseReserve: !isFromSpool)
-                    {
-                        return .stalled
-                    }
-                    // The awaited queue has room again, but another may have none.
-                    if channel.awaitedQueue(isFromSpool: isFromSpool) != nil { return .stalled }
-                    if isFromSpool, !channel.hasPendingLists { return .stalled }
-                    if let message = channel.undecidedMessage() {
-                        if startTransactionWait(for: message) { return .stalled }
-                        // A spool has confirmed these messages, so it has no timeout for its own user's transactions.
-                        if isFromSpool, channel.undecidedMessage(awaiting: user) != nil { return .stalled }
-                    }
-                    allowance.onPublished(bytes: channel.stagedBytes)
-                    record(entry.number, try channel.commit(settlements, isFromSpool: isFromSpool))
+                if !channel.hasFailed, try !commit(settlements, on: channel, number: entry.number, rules) {
+                    return .stalled
                 }
             } catch {
                 fail(channel, at: entry.number, error)
@@ -282,6 +266,29 @@ final class LeaderSession {
     }
 
     // MARK: Publishing
+
+    /// Commits a channel's transaction. Returns false if that must wait.
+    private func commit(
+        _ settlements: [Settlement], on channel: LeaderChannel, number: UInt64, _ rules: any CommitRules
+    )
+        throws(QueueError) -> Bool
+    {
+        rules.prepare(channel)
+        if awaitedQueue == nil { awaitedQueue = channel.awaitedQueue(rules.assurance) }
+        let mayUseReserve = rules.assurance == .transaction
+        if channel.hasStagedMessages,
+            try !requestWrite(of: channel.stagedBytes, on: channel, mayUseReserve: mayUseReserve)
+        {
+            return false
+        }
+        // The awaited queue has room again, but another may have none.
+        if channel.awaitedQueue(rules.assurance) != nil || rules.mustWait(channel) { return false }
+        guard let spares = channel.spareCopies() else { return false }
+        if let message = channel.undecidedMessage(), startTransactionWait(for: message) { return false }
+        allowance.onPublished(bytes: channel.stagedBytes)
+        record(number, try channel.commit(settlements, rules, spares: spares))
+        return true
+    }
 
     /// Publishes the messages of a batch, or stages them for an AMQP transaction. `number` is the operation number of
     /// the first message. If message 7 of 5...9 must wait, `batch` keeps 7...9, and `number` is 7. If it fails the
@@ -339,7 +346,7 @@ final class LeaderSession {
         }
         if mayLackQuota {
             publication.isResult = allowance.covers(size)
-            if let queue = publisher.awaitedQueue(of: publication, isConfirmed: options.contains(.confirmed)) {
+            if let queue = publisher.awaitedQueue(of: publication, options.contains(.confirmed) ? .confirm : .none) {
                 awaitedQueue = queue
                 return .retry
             }
@@ -353,23 +360,34 @@ final class LeaderSession {
             // The message will be refused. Without a confirm, only closing the channel tells the publisher so.
             guard options.contains(.confirmed) else { throw .broker(.originalInTransaction) }
         }
+        guard !isStaged, publication.isUnroutable || mayLackQuota && !options.contains(.confirmed) else {
+            advance()
+            if isStaged {
+                try channel.stage(publication, options)
+            } else {
+                take(publication, options, number: own, on: channel)
+            }
+            return .taken
+        }
+        guard let spares = publisher.spareCopies(of: publication, options) else { return .stalled }
         advance()
-        try take(publication, options, number: own, on: channel, isStaged: isStaged)
+        // The spare copies must be in the entry that records the operation.
+        if publication.isUnroutable {
+            manager.ensureCapacity(for: size)
+            publisher.onUnrouted(publication, options, spares.first)
+            record(own, .unrouted)
+        } else {
+            take(publication, options, number: own, on: channel)
+            for copy in spares { publisher.keep(publication, as: copy) }
+        }
         return .taken
     }
 
-    private func take(
-        _ publication: Publication, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel, isStaged: Bool
-    ) throws(QueueError) {
-        if isStaged { return try channel.stage(publication, options) }
-        if publication.isUnroutable {
-            countUnrouted(publication, options)
-            record(number, .unrouted)
-        } else {
-            let isKept = publish(publication, number: number, isConfirmed: options.contains(.confirmed))
-            if isKept, !server.copies.isEmpty { server.copies.onPublished(publication, by: self) }
-            if !isKept, options.contains(.confirmed) { channel.unknownRefusal = number }
-        }
+    private func take(_ publication: Publication, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel)
+    {
+        let isKept = publish(publication, number: number, isConfirmed: options.contains(.confirmed))
+        if isKept, !server.copies.isEmpty { server.copies.onPublished(publication, by: self) }
+        if !isKept, options.contains(.confirmed) { channel.unknownRefusal = number }
     }
 
     /// Returns false if the message is refused, and no queue has stored it. Only then may the job that produced it be
@@ -464,16 +482,6 @@ final class LeaderSession {
         undecided = nil
         awaitedQueue = nil
         record(number, .failed(manager.refusal(for: error)))
-    }
-
-    /// Counts a message that has reached no queue as dropped, unless its publisher gets it back.
-    func countUnrouted(_ publication: Publication, _ options: PublishOptions) {
-        let isReturned = options.contains(.mandatory)
-        if options.contains(.reply) { return isReturned ? () : manager.countLostReply(in: identity.host) }
-        let client = UnroutableDrops.Publisher(
-            name: identity.clientName, user: identity.client.user, host: identity.client.host)
-        if isReturned { return manager.countReturn(publication, in: identity.host, to: client) }
-        manager.countUnroutable(publication, in: identity.host, from: client)
     }
 
     func chargeRoutes(_ bytes: Int) throws(QueueError) { try server.chargeRoutes(bytes, to: identity.client) }

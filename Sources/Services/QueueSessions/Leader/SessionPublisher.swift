@@ -18,6 +18,7 @@ final class SessionPublisher: Publisher {
     let permissions: Permissions
     private let host: ByteString
     private let outbox: QueueName?
+    private let client: UnroutableDrops.Publisher
     private var rateQuota: RateQuotaBucket?
     /// Log index of the last change of rate quotas when `rateQuota` was looked up.
     private var rateQuotasChangedAt: UInt64 = 0
@@ -34,6 +35,7 @@ final class SessionPublisher: Publisher {
         permissions = authorizer.permissions(of: identity.client)
         host = identity.host
         outbox = identity.outbox
+        client = .init(name: identity.clientName, user: identity.client.user, host: identity.client.host)
     }
 
     func refreshRateQuota() {
@@ -111,20 +113,59 @@ final class SessionPublisher: Publisher {
         return publication
     }
 
-    /// Finds a queue of the message that a disk quota blocks, and for which the session must wait. The other
-    /// blocked queues refuse the message like full ones, so that no user can block another user's connection.
+    /// Finds a queue of the message that a disk quota blocks, and for which the session must wait. The other blocked
+    /// queues refuse the message like full ones, so that one subscriber cannot stall a shared exchange.
     ///
-    /// A session waits for its user's own queues. A spool waits for all, because it has confirmed its messages. Without
-    /// a confirm, a publisher also waits for the lasting queues of administrators, which may be made for it.
-    func awaitedQueue(of message: Publication, isConfirmed: Bool, isFromSpool: Bool = false) -> UInt32? {
-        manager.blockedQueues(of: message).first { topic in
-            guard !isFromSpool, let owner = replica.broker.owner(ofRecordsIn: topic),
-                owner != permissions.client.principal
+    /// A session waits for its user's own queues, and a spool for all. A transaction also waits for the lasting queues
+    /// of administrators, which may be made for it. A publisher without confirms would not learn of a refusal, so it
+    /// waits if no queue can take the message, but never for a temporary queue.
+    func awaitedQueue(of message: Publication, _ assurance: Assurance) -> UInt32? {
+        let blocked = manager.blockedQueues(of: message)
+        return blocked.first { topic in
+            guard let owner = replica.broker.owner(ofRecordsIn: topic), let queue = replica.broker.queue(ofTopic: topic)
             else { return true }
-            guard !isConfirmed, let queue = replica.broker.queue(ofTopic: topic) else { return false }
-            return queue.session == nil && !queue.declaration.isAutoDelete && authorizer.isAdministrator(owner)
+            let isOwn = owner == permissions.client.principal
+            return switch assurance {
+            case .none: !queue.isTemporary && (isOwn || blocked.count == message.topics.count)
+            case .confirm: isOwn
+            case .transaction:
+                isOwn || queue.session == nil && !queue.declaration.isAutoDelete && authorizer.isAdministrator(owner)
+            case .spool: true
+            }
         }
     }
+
+    // MARK: Messages that miss their queues
+
+    /// Chooses the places for a message that is unroutable, or has no confirm and may meet blocked queues. The result
+    /// is nil while a queue is being created.
+    func spareCopies(of message: Publication, _ options: PublishOptions) -> [SpareCopy]? {
+        message.isUnroutable
+            ? spareCopies(ofUnroutable: message, options) : manager.spareCopies(forBlockedQueuesOf: message)
+    }
+
+    /// Like `spareCopies(of:_:)`. A reply, or a message that goes back to its publisher, has no place.
+    func spareCopies(ofUnroutable message: Publication, _ options: PublishOptions) -> [SpareCopy]? {
+        if options.contains(.mandatory) || options.contains(.reply) { return [] }
+        let sender = permissions.client.principal
+        return manager.spareCopy(
+            ofUnroutable: message, in: host, from: sender, isConfirmed: options.contains(.confirmed)
+        ).map { [$0] }
+    }
+
+    func keep(_ message: Publication, as copy: SpareCopy) { manager.keep(message, as: copy, in: host, from: client) }
+
+    /// Keeps or counts a message that has reached no queue.
+    func onUnrouted(_ message: Publication, _ options: PublishOptions, _ copy: SpareCopy?) {
+        if let copy { return keep(message, as: copy) }
+        switch (options.contains(.reply), options.contains(.mandatory)) {
+        case (true, false): manager.countLostReply(in: host)
+        case (false, true): manager.countReturn(message, in: host, to: client)
+        default: break
+        }
+    }
+
+    // MARK: Publisher
 
     var payer: ByteString? { rateQuota == nil ? nil : ByteString(permissions.client.user) }
 

@@ -183,6 +183,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     // Events of the `MixedWorkload`. A forbidden send is a half or delayed message for a queue.
     case imported
     case queueRedriven = "queue-redriven"
+    case queueMoved = "queue-moved"
+    case spareKept = "spare-kept"
     case groupRedriven = "group-redriven"
     case forbiddenRefused = "forbidden-refused"
     case foreignIDRefused = "foreign-id-refused"

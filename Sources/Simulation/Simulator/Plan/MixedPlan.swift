@@ -82,6 +82,8 @@ struct MixedPlan: Sendable {
     private(set) var streamBytes: Int?
     /// Seed of the `KeptTopicClient`; nil if the run has no topic that keeps unread records.
     private(set) var keptTopicSeed: UInt64?
+    /// Seed of the `SpareClient`; nil if the run has none.
+    private(set) var spareSeed: UInt64?
 
     init(_ choices: PlanChoices) {
         seed = choices.seed("mixed")
@@ -122,6 +124,7 @@ struct MixedPlan: Sendable {
         let bytes = choices.pickOptional("mixed-stream.max-bytes", [nil, nil, 1_000])
         if has(.stream, .lengthLimit) { streamBytes = bytes }
         if choices.flag("mixed.keeps-unread", perMille: 250) { keptTopicSeed = choices.seed("mixed.kept-topic") }
+        if choices.flag("mixed.keeps-spare", perMille: 300) { spareSeed = choices.seed("mixed.spare") }
     }
 
     private func drawLimits(of store: MixedStore, _ choices: PlanChoices) -> Limits {

@@ -130,6 +130,11 @@ extension HTTPRequest {
         return result
     }
 
+    /// Decodes the percent escapes in a segment of a path; nil if they are malformed.
+    package static func decode(segment: ByteString) -> ByteString? {
+        do { return try decode(segment.bytes[...], isQuery: false) } catch { return nil }
+    }
+
     private static func decode(_ text: ArraySlice<UInt8>, isQuery: Bool) throws(HTTPRequestError) -> ByteString {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)

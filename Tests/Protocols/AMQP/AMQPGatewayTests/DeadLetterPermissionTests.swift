@@ -95,7 +95,7 @@ struct DeadLetterPermissionTests {
         try bank.call(.publish("secret", to: name))
         let source = QueueDeclaration(
             name: QueueName(host: "/", name: name), isDurable: true, isAutoDelete: false, arguments: [:])
-        let kept = DeadLetterQueue.declaration(for: source, attempt: 1).name.name
+        let kept = DeadLetterQueue.declaration(for: source.name, owner: "", attempt: 1).name.name
         let get = ByteSlice.methods(.get(queue: kept, noAck: true))
         #expect(try cluster.connect(user: "mallory").ending(after: get) == "channel 403")
         #expect(try bank.drain(kept) == ["secret"])

@@ -79,9 +79,8 @@ struct DiskQuotaTests {
         #expect(isAdministrator() == false)
     }
 
-    /// Without enforced rules, the queue's owner is an administrator.
-    @Test(.slow, arguments: [false, true]) func anotherUsersReplyQueueBlocksNoServer(isAutoDelete: Bool) throws {
-        let (cluster, _) = try fill(by: "eve", isAutoDelete: isAutoDelete, isEnforced: !isAutoDelete)
+    @Test(.slow) func anotherUsersReplyQueueBlocksNoServer() throws {
+        let (cluster, _) = try fill(by: "eve", isAutoDelete: true)
         let (server, quotas) = (
             try cluster.connect(declaring: "r", user: "ann"), cluster.gateway.hub.replica.diskQuotas
         )
@@ -90,6 +89,14 @@ struct DiskQuotaTests {
         try server.call(.methods(.txSelect), .publish("b", to: "r"), .publish("refused"))
         #expect(try server.ending(after: .methods(.txCommit)) == "channel 406" && quotas.refusals == 2)
         #expect(try cluster.connect(user: "ann").drain("r") == ["a"])
+    }
+
+    @Test func aPublisherWithoutConfirmsWaitsForAnotherUsersQueue() throws {
+        let (cluster, eve) = try fill(by: "eve", isEnforced: true)
+        try cluster.connect(user: "ann").expect([Self.blocked], for: .publish("waits"))
+        try eve.call(.methods(.queuePurge(name: "q")))
+        cluster.nodes.run(milliseconds: 1_000)
+        #expect(try eve.drain() == ["waits"])
     }
 
     @Test(.slow, arguments: [false, true]) func onlyTheLargestOwnerWaitsAndLosesNothing(isTransaction: Bool) throws {

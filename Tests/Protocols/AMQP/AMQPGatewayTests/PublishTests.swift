@@ -38,7 +38,7 @@ struct PublishTests {
                 .ack(tag: 5, multiple: true),
             ],
             for: Self.confirm, .publish("a", "b", "c"), .publish("d", to: "nowhere", isMandatory: true),
-            .publish("e", to: "nowhere"))
+            .publish("e", to: "amq.gen-gone"))
     }
 
     @Test func aChannelThatIsOpenedAgainGetsNoOldConfirm() throws {

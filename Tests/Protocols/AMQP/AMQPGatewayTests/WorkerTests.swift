@@ -176,7 +176,9 @@ struct WorkerTests {
         let delivery = try worker.call(.methods(.get(queue: "s", noAck: false))).last
         #expect(delivery?.body == "job")
         try worker.call(Self.reject)
-        cluster.gateway.hub.replica.leader?.queues?.redrive(QueueName(host: "/", name: "r"), limit: 1) { _ in }
+        cluster.gateway.hub.replica.leader?.queues?.transfer(
+            from: QueueName(host: "/", name: "r"), Transfer(to: .origin, limit: 1)
+        ) { _ in }
         cluster.settle()
         #expect(try worker.drain("s") == ["job"])
     }

@@ -5,7 +5,8 @@ import HoldfastPorts
 import HoldfastReplication
 
 /// Finds records that their topics no longer keep (`retention.ms`, `retention.bytes`), and returns commands that delete
-/// them. One search covers all topics, in several ticks with a limited number of partitions each.
+/// them. One search covers all topics, in several ticks with a limited number of partitions each. It ends by telling
+/// the queues how much room their spare messages have.
 struct RetentionScanner {
     /// Default time between two scans, in which a group may have had a member unnoticed.
     private static let longestPause = LeaderTaskSettings().retentionCheckInterval
@@ -22,8 +23,9 @@ struct RetentionScanner {
     private var nextWhileBlocked = Instant.zero
     /// `DiskSpaceMonitor.round` at the last scan. It advances with the bytes written, so fast writes cause more scans.
     private var round = 0
-    /// Size of the records in the topics that the scan has passed.
+    /// Size of the records in the topics that the scan has passed, without the spare messages of queues.
     private var storedBytes: Int64 = 0
+    private var spareQueues: [SpareQueue] = []
     /// See `SpacePressure.percent`.
     private var pressure = 0
     /// Time of the last scan at which a group that is far behind had a member, by topic.
@@ -56,7 +58,7 @@ struct RetentionScanner {
             checked += max(part.count, 1) * cost
             commands += retention(ofTopic: number, partitions: part, replica)
             nextPartition = part.upperBound < count ? part.upperBound : 0
-            if nextPartition == 0 { storedBytes += broker.size(ofTopic: remaining.removeFirst()).bytes }
+            if nextPartition == 0 { finishTopic(replica) }
         }
         // A redriven message must not vanish. If offset 40 is one and is not settled, a deletion before 100 stops at 40
         // until it is a dead letter again. Only the queue service knows that, so without it such topics must wait.
@@ -68,6 +70,24 @@ struct RetentionScanner {
             if allowed == offset { return command }
             return allowed > broker.partition(key)?.logStartOffset ?? 0 ? .records(.expire(key, before: allowed)) : nil
         }
+    }
+
+    private mutating func finishTopic(_ replica: Replica) {
+        let number = remaining.removeFirst()
+        let spare = replica.broker.spareQueue(number, at: time)
+        storedBytes += replica.broker.size(ofTopic: number).bytes - (spare?.bytes ?? 0)
+        if let spare { spareQueues.append(spare) }
+        guard remaining.isEmpty else { return }
+        let room = Self.space(replica).map { SpareBudget.room(capacity: $0.capacity, others: min(storedBytes, $0.log)) }
+        replica.leader?.queueService?.limitSpareMessages(
+            of: exchange(&spareQueues, with: []), to: replica.diskSpace.areWritesBlocked ? 0 : room ?? .max)
+    }
+
+    /// Size of the log, and of the room for it, in bytes; nil if the free space is unknown.
+    private static func space(_ replica: Replica) -> (log: Int64, capacity: Int64)? {
+        guard let free = replica.diskSpace.usableSpace?.free else { return nil }
+        let log = replica.storage.log.sealedSegments(through: .max).reduce(0) { $0 + $1.bytes }
+        return (Int64(clamping: log), Int64(clamping: log + min(free, .max / 4)))
     }
 
     private mutating func retention(ofTopic number: UInt32, partitions: Range<Int>, _ replica: Replica) -> [Command] {
@@ -85,9 +105,8 @@ struct RetentionScanner {
     /// Spare records begin to go when all records take 30% of the log's room, and are gone at 40%. On a fuller disk,
     /// each freed segment needs more records moved. Other programs' files only make the room smaller.
     private static func pressure(of storedBytes: Int64, _ replica: Replica) -> Int {
-        guard let free = replica.diskSpace.usableSpace?.free else { return 0 }
-        let logBytes = replica.storage.log.sealedSegments(through: .max).reduce(0) { $0 + $1.bytes }
-        let share = Double(min(UInt64(clamping: storedBytes), logBytes)) / (Double(logBytes) + Double(free) + 1)
+        guard let (log, capacity) = space(replica) else { return 0 }
+        let share = Double(min(storedBytes, log)) / (Double(capacity) + 1)
         return min(max(Int((share - 0.3) / 0.1 * 100), 0), 100)
     }
 }

@@ -13,6 +13,8 @@ import HoldfastPorts
 ///    another connection, so only the client's user, host and id match.
 /// 3. The first fetch of the partition on that connection shows which of the listed offsets it has chosen.
 ///
+/// Some clients fetch on another connection, or from a follower. For them, step 2 logs the end as a tentative start.
+///
 /// If several such clients begin at once, all their groups get the lowest start. A start that is too low repeats
 /// records, but one that is too high would skip them.
 struct FirstStarts {
@@ -67,6 +69,11 @@ struct FirstStarts {
         observations[Key(partition: partition, client: client)].flatMap { $0.isOpen(now: now) ? $0.groups : nil } ?? []
     }
 
+    /// Time at which the client has last got no offset in the partition.
+    func askedAt(in partition: PartitionKey, client: ConsumerStarts.Client) -> Instant {
+        observations[Key(partition: partition, client: client)]?.askedAt ?? .zero
+    }
+
     /// Returns whether another connection may be the member's, and may still begin at the first offset.
     mutating func onFirstFetch(in partition: PartitionKey, client: ConsumerStarts.Client, after listing: Listing)
         -> Bool
@@ -106,6 +113,8 @@ struct FirstStarts {
 struct Listing: Equatable {
     /// Groups that were waiting for their start.
     var groups: [ByteString]
+    /// Time at which the last of them had got no offset.
+    var askedAt = Instant.zero
     var hasStart = false
     /// The end of the partition, if that was listed.
     var end: Int64?
@@ -155,13 +164,19 @@ extension KafkaSession {
         return record.loggedStart(in: key, now: gateway.hub.agreedMilliseconds)
     }
 
-    /// Call this for each partition of a ListOffsets request.
+    /// Call this for each partition of a ListOffsets request, and `logFirstStarts` after the last.
     func observeListing(of timestamp: Int64, in key: PartitionKey, _ state: PartitionState) {
         guard stages[key] != .fetching, stages[key] != .overtaken else { return }
         let groups = gateway.firstStarts.waitingGroups(in: key, client: fingerprint, now: gateway.hub.now)
         if groups.isEmpty { return }
         var listing = if case .listed(let earlier) = stages[key] { earlier } else { Listing(groups: []) }
         listing.groups = groups
+        listing.askedAt = gateway.firstStarts.askedAt(in: key, client: fingerprint)
+        if timestamp == -1, listing.end == nil, let count = view.partitionCount(ofTopic: key.topic) {
+            let start = GroupStart(
+                key: key, offset: state.lastStableOffset, partitionCount: UInt32(count), isTentative: true)
+            for group in groups { unloggedStarts[group, default: []].append(start) }
+        }
         if timestamp == -1 { listing.end = listing.end ?? state.lastStableOffset }
         if timestamp == -2, !exchange(&listing.hasStart, with: true) {
             gateway.firstStarts.onListedStart(in: key, client: fingerprint)
@@ -202,10 +217,14 @@ extension KafkaSession {
     /// topic, and would skip records; nil otherwise. Call this before `observeListing`.
     func takeResetOffset(in key: PartitionKey, _ state: PartitionState) -> Int64? {
         if takeReset(in: key, state) { return state.logStartOffset }
-        guard stages[key] == nil else { return nil }
+        if let stage = stages[key] {
+            let askedAt = gateway.firstStarts.askedAt(in: key, client: fingerprint)
+            guard case .listed(let listing) = stage, listing.askedAt != askedAt else { return nil }
+        }
         let groups = gateway.firstStarts.waitingGroups(in: key, client: fingerprint, now: gateway.hub.now)
         let due = groups.compactMap(view.record).filter { !$0.hasBegun(in: key) }.compactMap {
             $0.expectedStart(in: key)
+                ?? $0.loggedStart(in: key, now: gateway.hub.agreedMilliseconds, withTentative: true)
         }
         return due.min().flatMap { $0 < state.lastStableOffset ? max($0, state.logStartOffset) : nil }
     }

@@ -203,7 +203,13 @@ extension KafkaSession {
             if code.isError { return .init(groupId: request.groupId, topics: [], errorCode: code) }
         }
         guard let topics = request.topics else {
-            return .init(groupId: request.groupId, topics: allTopics(committed, unstable))
+            // Tools must see what a reset or a deletion would skip, even before the group's first commit.
+            let starts =
+                view.record(ofGroup: request.groupId)?.startsOfStoppedGroup(now: gateway.hub.agreedMilliseconds) ?? []
+            let topics =
+                starts.isEmpty
+                ? allTopics(committed, unstable) : allTopics((starts + committed).sorted { $0.key < $1.key }, unstable)
+            return .init(groupId: request.groupId, topics: topics)
         }
         gateway.firstStarts.onUse(of: request.groupId, by: fingerprint)
         defer { logFirstStarts() }
@@ -225,7 +231,7 @@ extension KafkaSession {
     }
 
     private func allTopics(
-        _ offsets: ChunkedArray<CommittedOffset>, _ unstable: Tally<PartitionKey>
+        _ offsets: some Swift.Sequence<CommittedOffset>, _ unstable: Tally<PartitionKey>
     ) -> [OffsetFetchResponse.Topic] {
         var topics: [OffsetFetchResponse.Topic] = []
         var last: (topic: UInt32, isVisible: Bool)?

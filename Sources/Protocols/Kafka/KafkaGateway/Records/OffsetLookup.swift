@@ -63,6 +63,7 @@ final class OffsetLookup {
         awaitsSearch = openSearches >= (topic < request.topics.count ? Self.maximumSearches : 1)
         if awaitsSearch { return }
         guard topic < request.topics.count else {
+            session.logFirstStarts()
             return completion(ListOffsetsResponse.with { $0.topics = finishedTopics })
         }
         // Only a request with many partitions waits for the next turn.

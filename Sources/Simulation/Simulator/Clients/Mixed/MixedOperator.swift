@@ -181,7 +181,7 @@ final class MixedOperator {
         let name = usesFallback ? QueueName(host: "/", name: "dlq.mixed-queue") : MixedStore.dead.queueName
         simulation.logEvent(Self.name, "redrives", "\(name.name)")
         workload.history.record(.redrive)
-        manager.redrive(name, limit: random.pick([1, 100])) { [weak self] in
+        manager.transfer(from: name, Transfer(to: .origin, limit: random.pick([1, 100]))) { [weak self] in
             if case .success(let counts) = $0 { self?.simulation.coverage[.queueRedriven] += counts.moved }
         }
     }

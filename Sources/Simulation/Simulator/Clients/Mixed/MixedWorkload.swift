@@ -25,6 +25,7 @@ package final class MixedWorkload {
     private var streamConsumers: [StreamConsumer] = []
     private var retryConsumer: RetryConsumer?
     private var keptTopicClient: KeptTopicClient?
+    private var spareClient: SpareClient?
     private(set) var tenants: Tenants?
     private var elections = 0
     private(set) var hasStarted = false
@@ -105,6 +106,8 @@ package final class MixedWorkload {
         retryConsumer?.begin()
         keptTopicClient = plan.keptTopicSeed.map { KeptTopicClient(simulation, SimulationRandom(seed: $0)) }
         keptTopicClient?.begin()
+        spareClient = plan.spareSeed.map { SpareClient(self, SimulationRandom(seed: $0)) }
+        spareClient?.connect()
     }
 
     private func startProducers() {
@@ -306,12 +309,14 @@ package final class MixedWorkload {
             simulation.wait(for: {
                 let streams = { self.streamConsumers.compactMap { $0.audit(from: self.history.stream.start) }.first }
                 return backlog() ?? history.audit() ?? streams() ?? retryConsumer?.audit() ?? auditMessageCounts()
+                    ?? spareClient?.audit()
             })
         else { return }
         for client in consumers as [AMQPClient] + streamConsumers { client.stop() }
         remotingProducer?.stop()
         grpcProducer?.stop()
         retryConsumer?.stop()
+        spareClient?.stop()
         reader.isStopped = true
     }
 
