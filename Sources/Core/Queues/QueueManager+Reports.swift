@@ -31,6 +31,8 @@ package struct QueueReport: Sendable {
     package let isMuted: Bool
     /// Whether the queue was restored from a backup under another name (`RestoredMessages.isCopy`).
     package let isRestoredCopy: Bool
+    /// Whether failed messages of other queues end here, as far as this leader has seen.
+    package var collectsFailures = false
 }
 
 extension Replica {
@@ -162,7 +164,8 @@ extension QueueManager {
             oldestMilliseconds: (isEmpty ? nil : reader.oldestTimestamp(of: queue, reads: reads))
                 .map { max(context.agreedMilliseconds - $0, 0) },
             policy: queue.policy.match.policy, isMuted: context.broker.isMuted(queue.name),
-            isRestoredCopy: queue.restored.isCopy)
+            isRestoredCopy: queue.restored.isCopy,
+            collectsFailures: queue.alarm.hasGotFailures && queue.settings.deadLetterExchange == nil)
     }
 
     /// Completes the replicated message counts of a queue with what only the leader knows.

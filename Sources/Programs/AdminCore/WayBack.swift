@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastQueues
 
 /// The command that returns the failed messages in a queue to their consumers.
 package enum WayBack {
@@ -16,7 +17,8 @@ package enum WayBack {
     private static let sharedNames: [ByteString] = ["error", "errors"]
 
     /// Nil if nothing suggests that the queue holds failed messages.
-    package init?(from queue: QueueDeclaration, _ broker: Broker) {
+    package init?(from report: QueueReport, _ broker: Broker) {
+        let queue = report.declaration
         let name = queue.name.name
         var sources = Self.suffixes.filter { name.reversed().starts(with: $0.reversed()) }.map {
             name.bytes.dropLast($0.count)
@@ -25,7 +27,7 @@ package enum WayBack {
         let source = sources.map { ByteString(Array($0)) }.first {
             broker.number(ofQueue: queue.name.sibling($0)) != nil
         }
-        if DeadLetterQueue.source(of: queue) != nil {
+        if report.collectsFailures || DeadLetterQueue.source(of: queue) != nil {
             self = .redrive
         } else if !sources.isEmpty || Self.sharedNames.contains(name) {
             self = .move(to: source)

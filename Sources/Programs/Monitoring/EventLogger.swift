@@ -78,6 +78,10 @@ package struct EventLogger {
             logger.log(
                 reason == .purged || reason == .deleted ? .info : .warning, "messages dropped",
                 ["queue": name, "vhost": host, "reason": reason.rawValue, "count": event.count])
+        case .diverted(let target, .noBinding):
+            logger.warning(
+                "messages reached no queue and were kept",
+                ["exchange": name, "vhost": host, "to": target.escaped, "count": event.count])
         case .diverted(let target, let problem):
             logger.warning(
                 "dead letters moved to the fallback queue",

@@ -88,6 +88,6 @@ struct SpareMessageTests {
         #expect(SpareBudget.shares(of: 70, for: [90, 10, 50]) == [30, 10, 30])
         #expect(SpareBudget.shares(of: 150, for: [90, 10, 50]) == [90, 10, 50])
         #expect(
-            [0, 200, 500, 850, 900].map { SpareBudget.room(capacity: 1_000, others: $0) } == [300, 100, 50, 25, 0])
+            [0, 200, 500, 900, 1_000].map { SpareBudget.room(capacity: 1_000, others: $0) } == [300, 100, 50, 25, 0])
     }
 }

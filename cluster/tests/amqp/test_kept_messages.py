@@ -113,7 +113,7 @@ def test_chosen_messages_of_an_error_queue_are_moved_or_deleted(amqp, tool):
 
 @pytest.fixture
 def tenants(new_cluster, scratch, small_disk):
-    """A node on a small disk. `root` may do everything, and each other user anything with names that contain its own."""
+    """A node on a small disk. `root` may do everything. Other users may use names that contain their own."""
     disk, first = small_disk(96), scratch / "first.json"
     patterns = {"root": ".*", "shop": "shop", "worker": "worker"}
     users = [
@@ -146,7 +146,7 @@ def test_kept_messages_are_as_private_as_their_source_and_need_no_administrator(
         worker.channel.queue_declare("worker-jobs", durable=True)
         with refused(403):
             worker.get("dlq.shop")
-        as_shop, as_worker = (Api(tenants, login=(user, "secret")) for user in ("shop", "worker"))
+        as_shop, as_worker = (Api(tenants, login=f"{user}:secret") for user in ("shop", "worker"))
         as_worker("/queue/move", 403, name="dlq.shop", to="worker-jobs")
         as_shop("/queue/move", 403, name="dlq.shop", to="worker-jobs")
         shop.channel.queue_bind("shop-orders", "shop")
@@ -167,7 +167,7 @@ def test_a_subscriber_at_its_quota_neither_stalls_an_exchange_nor_loses_in_silen
         assert shop.take("shop-audit").body == b"order"
         spare = kept(worker, "worker-jobs", 1)
         worker.channel.queue_purge("worker-jobs")
-        as_worker = Api(tenants, login=("worker", "secret"))
+        as_worker = Api(tenants, login="worker:secret")
         wait_until(lambda: as_worker("/queue/redrive", name=spare)["moved"], SECONDS, "room in the quota")
         assert bodies(worker.drain("worker-jobs")) == [b"order"]
 

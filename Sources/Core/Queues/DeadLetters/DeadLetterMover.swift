@@ -74,7 +74,8 @@ final class DeadLetterMover: Moving {
         case .message(let stored):
             var letter = DeadLetter(stored.message, history: stored.history, format: context.environment.format)
             if let payer = backlog.firstPayer { letter.history.payer = payer }
-            switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable) {
+            switch decide(letter, of: queue, reason, isConverted: !stored.isUnreadable, isSpare: backlog.kind == .spare)
+            {
             case .wait(let unrouted):
                 backlog.hold = Hold(unrouted, after: backlog.hold, now: context.now)
                 return true
@@ -87,6 +88,7 @@ final class DeadLetterMover: Moving {
                 let publication = accept(letter, of: queue, for: targets, unrouted)
                 mover.move(stored, of: queue, as: publication, reason)
                 if letter.isSpare { spares.onStored(publication, in: targets[0]) }
+                if !reason.isLimit { for target in targets { target.alarm.hasGotFailures = true } }
             }
             backlog.removeFirst(bytes: stored.message.body.count)
         }
@@ -142,7 +144,7 @@ final class DeadLetterMover: Moving {
     /// queue or a pending list.
     private func decide(
         _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool,
-        mayWait: Bool = true
+        isSpare: Bool = false, mayWait: Bool = true
     ) -> Decision {
         var letter = original
         letter.leave(queue, reason, time: context.agreedMilliseconds)
@@ -151,7 +153,7 @@ final class DeadLetterMover: Moving {
             // A length limit must bound the disk usage.
             mayWait && reason != .maximumLength ? keepAsSpare(letter, of: queue, obstacle) ?? .drop(drop) : .drop(drop)
         }
-        if queue.backlogKind(for: reason) == .spare { return spare(.rejected, or: .rejected) }
+        if isSpare, queue.settings.deadLetterExchange == nil { return spare(.rejected, or: .rejected) }
         if let key = queue.settings.deadLetterKey {
             letter.history.keysAreDenied = !context.mayWrite(queue.user, to: queue.name.sibling(key))
         }

@@ -11,6 +11,8 @@ struct AlarmState {
     /// Obstacle for which the first message of the queue's pending list waits.
     var listHold: Hold?
     var hold = HoldState()
+    /// Whether this leader has dead-lettered rejected or failing messages to the queue.
+    var hasGotFailures = false
     /// Whether the `QueueSampler` has the queue.
     var isSampled = false
     /// Offset of a message that a consumer has rejected after publishing a copy, until it is dropped.

@@ -100,7 +100,7 @@ package final class QueueResource: AdminHandler {
         let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
         let dedup = broker.number(ofQueue: name).flatMap(dedupDocument)
-        let way = WayBack(from: report.declaration, broker)
+        let way = WayBack(from: report, broker)
         let usage: Report<QueueFields> = [
             \.wayBack: way?.command(for: name), \.errorsOf: way?.target,
             \.bytes: bytes ?? 0, \.dedup: dedup, \.subscribers: subscriberRows, \.restoredCopy: report.isRestoredCopy,

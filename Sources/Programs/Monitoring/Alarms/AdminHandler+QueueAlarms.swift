@@ -71,9 +71,7 @@ extension AdminHandler {
                         + "If they may be lost, mute the queue."
                 )
             case .growingQueue(let queue, let count):
-                let way = broker.number(ofQueue: queue).flatMap(broker.queue).flatMap {
-                    WayBack(from: $0.declaration, broker)
-                }
+                let way = replica.report(ofQueue: queue).flatMap { WayBack(from: $0, broker) }
                 let remedy = way.map { "Fix the cause, and run '\($0.command(for: queue))'." } ?? "Start a consumer."
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),

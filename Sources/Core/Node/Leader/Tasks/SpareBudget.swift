@@ -6,10 +6,10 @@ package enum SpareBudget {
     /// messages.
     ///
     /// Spare messages fill the disk to 30%, because on a fuller disk each freed segment needs more records moved. They
-    /// still get 5% there, since they are needed most when a queue has filled its quota. That shrinks to nothing at
-    /// 90%.
+    /// still get 5% there, since they are needed most when a queue has filled its quota. But they never take more than
+    /// a quarter of the remaining space.
     package static func room(capacity: Int64, others: Int64) -> Int64 {
-        max(capacity / 10 * 3 - others, min(capacity / 20, (capacity / 10 * 9 - others) / 2), 0)
+        max(capacity / 10 * 3 - others, min(capacity / 20, (capacity - others) / 4), 0)
     }
 
     /// Number of messages that each queue may keep. The owners share `room` equally, and so do the queues of each
