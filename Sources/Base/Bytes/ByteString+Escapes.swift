@@ -111,3 +111,13 @@ package struct InvisibleCharacters {
         return isInvisible
     }
 }
+
+extension ByteString {
+    /// The name as an operator can safely paste it into a shell, in double quotes if necessary; nil if that is unsafe.
+    package var shellWord: String? {
+        let text = escaped
+        guard count <= 255, text.first != "-" else { return nil }
+        if text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-%:/@".contains($0)) }) { return text }
+        return text.allSatisfy { $0.isLetter || $0.isNumber || " ._-%:/@+,=#".contains($0) } ? "\"\(text)\"" : nil
+    }
+}

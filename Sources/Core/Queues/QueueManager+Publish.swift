@@ -116,15 +116,15 @@ extension QueueManager {
     /// Chooses where an unroutable message is kept if it does not return to its publisher. The result is nil while a
     /// queue is being created, which seals the pending entry.
     package func spareCopy(
-        ofUnroutable publication: Publication, in host: ByteString, from sender: Principal, isConfirmed: Bool
+        ofUnroutable publication: Publication, in host: ByteString, from sender: Principal
     ) -> SpareCopy? {
-        spares.copy(ofUnroutable: publication.message, in: host, from: sender, isConfirmed: isConfirmed)
+        spares.copy(ofUnroutable: publication.message, in: host, from: sender)
     }
 
     /// Like `spareCopy(ofUnroutable:)`, for each of the message's queues that a disk quota blocks.
     package func spareCopies(forBlockedQueuesOf publication: Publication) -> [SpareCopy]? {
         let copies = blockedQueues(of: publication).compactMap { registry.queue(QueueID($0)) }.map {
-            spares.copy(of: publication.message, missing: $0)
+            spares.copy(missing: $0)
         }
         return copies.allSatisfy { $0 != nil } ? copies.compactMap { $0 } : nil
     }

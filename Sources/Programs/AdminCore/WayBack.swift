@@ -47,12 +47,3 @@ package enum WayBack {
             + (target.map { $0.shellWord ?? "TARGET" } ?? "TARGET --contains TEXT")
     }
 }
-
-extension ByteString {
-    /// The name, if an operator can safely paste it into a shell; otherwise nil.
-    package var shellWord: String? {
-        let text = escaped
-        let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-%:/@".contains($0)) }
-        return isPlain && count <= 255 && text.first != "-" ? text : nil
-    }
-}

@@ -28,6 +28,7 @@ package enum MessageFields {
     package static var transaction: Field<String?> { Field() }
     package static var producer: Field<JSONValue> { Field() }
     package static var rocketmq: Field<Report<RocketMQMessageFields>?> { Field() }
+    package static var amqp: Field<Report<AMQPMessageFields>?> { Field() }
 }
 
 /// A key or a value. `size` is in bytes.
@@ -102,4 +103,12 @@ package enum OutcomeFields {
     package static var windowMilliseconds: Field<Int64?> { Field() }
     package static var commit: Field<Int64> { Field() }
     package static var leader: Field<Int64> { Field() }
+}
+
+package enum AMQPMessageFields {
+    package static var properties: Field<Report<AMQPPropertyFields>> { Field() }
+}
+
+package enum AMQPPropertyFields {
+    package static var messageId: Field<String?> { Field() }
 }

@@ -34,6 +34,7 @@ package enum ChangeFields {
     package static var queues: Field<Int64> { Field() }
     package static var moved: Field<Int64> { Field() }
     package static var left: Field<Int64> { Field() }
+    package static var held: Field<Int64> { Field() }
     /// Values of `from` and `before` for the request that continues a move; `next` is nil if nothing is left to try.
     package static var next: Field<Int64?> { Field() }
     package static var end: Field<Int64> { Field() }

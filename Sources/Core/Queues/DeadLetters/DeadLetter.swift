@@ -102,11 +102,9 @@ struct DeadLetter {
     /// Prepares the message for an operator's move to `queue`. Workers publish retries with the exchange and routing
     /// key of their deliveries, so these must not lead back to the queue that the message is leaving.
     mutating func redirect(to queue: ByteString) {
-        if history.origin?.queue == queue {
-            _ = restoreOrigin()
-        } else if message.exchange.isEmpty {
-            message.routingKey = queue
-        }
+        let isReturn = history.origin?.queue == queue
+        if isReturn || history.origin?.queue.isEmpty == true { _ = restoreOrigin() }
+        if !isReturn, message.exchange.isEmpty { message.routingKey = queue }
         keys[0] = message.routingKey
         history.visited = []
         history.copies = 1

@@ -304,7 +304,7 @@ final class DeadLetterMover: Moving {
 
     /// Decides to keep a dead letter as spare; nil if it cannot be kept.
     private func keepAsSpare(_ original: DeadLetter, of queue: LeaderQueue, _ obstacle: Obstacle) -> Decision? {
-        switch spares.fallback(for: queue, isPersistent: original.properties.isPersistent, onCreated: retry(queue)) {
+        switch spares.fallback(for: queue, onCreated: retry(queue)) {
         case .creating: return .wait(.noDeadLetterQueue)
         case .unavailable: return nil
         case .found(let fallback):

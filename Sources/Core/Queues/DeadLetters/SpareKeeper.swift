@@ -47,33 +47,26 @@ final class SpareKeeper: Moving {
         return queue.isTemporary == false && isKeeping && !queue.name.belongsToForwarder
     }
 
-    /// Finds the queue for a message of `queue`. `isPersistent` counts only if that is not durable.
-    func fallback(for queue: LeaderQueue, isPersistent: @autoclosure () -> Bool?, onCreated: @escaping () -> Void = {})
-        -> FallbackQueues.Lookup
-    {
-        guard keeps(from: queue), queue.declaration.isDurable || isPersistent() == true else { return .unavailable }
+    /// Finds the queue for the spare messages of `queue`.
+    func fallback(for queue: LeaderQueue, onCreated: @escaping () -> Void = {}) -> FallbackQueues.Lookup {
+        guard keeps(from: queue) else { return .unavailable }
         return fallbacks.queue(for: queue.name, owner: queue.declaration.owner, isForSpare: true, onCreated: onCreated)
     }
 
     /// Chooses the place for the copy that a blocked queue cannot take; nil while a queue is being created.
-    func copy(of message: QueueMessage, missing queue: LeaderQueue) -> SpareCopy? {
-        Self.copy(in: fallback(for: queue, isPersistent: context.properties(of: message)?.isPersistent), missing: queue)
-    }
+    func copy(missing queue: LeaderQueue) -> SpareCopy? { Self.copy(in: fallback(for: queue), missing: queue) }
 
     /// Chooses the place for an unroutable message of `sender`; nil while a queue is being created.
     ///
     /// The source is the exchange, or for the default exchange the missing queue. So the permissions that would have
     /// guarded the message guard its copy. Replies, and broadcasts that nobody has asked to persist, are dropped.
-    func copy(ofUnroutable message: QueueMessage, in host: ByteString, from sender: Principal, isConfirmed: Bool)
-        -> SpareCopy?
-    {
+    func copy(ofUnroutable message: QueueMessage, in host: ByteString, from sender: Principal) -> SpareCopy? {
         let exchange = QueueName(host: host, name: message.exchange)
         let isDirect = exchange.name.isEmpty
         let source = isDirect ? exchange.sibling(message.routingKey) : exchange
         guard isKeeping, !source.name.isEmpty,
             !isDirect || !source.isGenerated && !mover.monitor.unroutable.isFormerReplyQueue(source),
-            context.properties(of: message)?.isPersistent
-                ?? (isConfirmed && mover.monitor.isLoss(message, at: exchange))
+            context.properties(of: message)?.isPersistent ?? mover.monitor.isLoss(message, at: exchange)
         else { return SpareCopy(fallback: nil, missed: nil) }
         let declared = isDirect ? "" : context.broker.routing[exchange]?.owner ?? ""
         let owner = declared.isEmpty && sender != .cluster ? sender.name : declared

@@ -168,6 +168,12 @@ struct UnroutableTracker {
         let broker = context.broker
         return [drops, kept, returns].flatMap { $0.values.sorted { $0.exchange < $1.exchange } }.filter { entry in
             let name = entry.exchange
+            // An operator has sent the kept messages on, or has purged them.
+            if let kept = entry.keptIn,
+                broker.number(ofQueue: name.sibling(kept)).map({ broker.size(ofTopic: $0).records }) ?? 0 == 0
+            {
+                return false
+            }
             let exists = name.name.isEmpty || broker.routing[name] != nil
             return context.now - entry.lastAt < age ?? Self.quietTime && (exists || entry.includesDelayed)
                 && context.replica.hasVirtualHost(name.host) && !broker.isMuted(name, isExchange: true)

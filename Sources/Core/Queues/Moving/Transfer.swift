@@ -36,6 +36,8 @@ package struct TransferResult: Equatable, Sendable {
     package internal(set) var moved = 0
     /// Number of ready messages that the queue still has.
     package internal(set) var left = 0
+    /// Number of its messages that consumers hold.
+    package internal(set) var held = 0
     /// Offset at which another request can go on; nil if that would move nothing.
     package internal(set) var next: Int64?
     /// End of the queue when the request began. Later messages stay, so that one which fails again moves only once.

@@ -64,6 +64,7 @@ struct TransferMover: Moving {
         queue.waiters.requests.removeFirst()
         log.whenStored {
             transfer.result.left = queue.counts.ready
+            transfer.result.held = queue.unacked.count
             transfer.reply($0 ? .success(transfer.result) : .failure(.notLeading))
         }
         return true

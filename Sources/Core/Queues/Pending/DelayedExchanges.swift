@@ -54,7 +54,7 @@ struct DelayedExchanges: Moving {
             publication.history = stored
             guard
                 let copy = spares.copy(
-                    ofUnroutable: publication.message, in: name.host, from: sender, isConfirmed: true)
+                    ofUnroutable: publication.message, in: name.host, from: sender)
             else { return .noDeadLetterQueue }
             spares.keep(publication, as: copy, in: name.host, from: nil)
             return nil

@@ -55,7 +55,7 @@ extension QueueResource {
                 from: name, request, permit: permit,
                 completion(respond) {
                     [
-                        \.moved: $0.moved, \.left: $0.left, \.next: $0.next, \.end: min($0.end, end),
+                        \.moved: $0.moved, \.left: $0.left, \.held: $0.held, \.next: $0.next, \.end: min($0.end, end),
                         \.obstacle: $0.obstacle?.text,
                     ]
                 })

@@ -78,7 +78,10 @@ extension Command {
             let key = message.key?.cell(\.data) ?? "-"
             let value = String((message.value?.cell(\.data) ?? "-").prefix(60))
             let place = message.cells(\.topic, \.partition, \.offset)
-            let details = (message.rocketmq ?? .absent).cells(\.id, \.tags, \.retries)
+            var details = (message.rocketmq ?? .absent).cells(\.id, \.tags, \.retries)
+            if let amqp = message.amqp, amqp.properties.messageId != nil {
+                details[0] = amqp.properties.cell(\.messageId)
+            }
             return place + [key] + details + [value]
         }
         let titles = ["TOPIC", "PARTITION", "OFFSET", "KEY", "ID", "TAGS", "RETRIES", "VALUE"]

@@ -56,12 +56,16 @@ extension Command {
         try run.transfer(try MessageChoice.offsets(arguments))
         let name = try arguments.text("queue")
         var text = "moved \(messages(run.moved)); \(run.left.grouped) left in queue '\(name)'\n" + (run.problem ?? "")
+        if run.held > 0 { text += "Consumers hold \(messages(run.held)) more, which may return to the queue.\n" }
         if members.isEmpty, run.obstacle != nil {
-            let way = try run.admin.queue().wayBack.flatMap { $0.contains(" --to ") ? $0 : nil }
-            text += "To choose the target yourself: \(way?.printable ?? "holdfast queue move NAME --to QUEUE")\n"
+            let known = try run.admin.queue().wayBack.flatMap { $0.contains(" --to ") ? $0 : nil }
+            let host = arguments.given("vhost").map { " --vhost \(ByteString($0).shellWord ?? "VHOST")" } ?? ""
+            let command = known ?? "holdfast queue move \(ByteString(name).shellWord ?? "NAME")\(host) --to QUEUE"
+            text += "To choose the target yourself: \(command.printable)\n"
         }
         _ = try run.admin.print(
-            [\.moved: run.moved, \.left: run.left, \.obstacle: run.obstacle] as Report<ChangeFields>, or: text)
+            [\.moved: run.moved, \.left: run.left, \.held: run.held, \.obstacle: run.obstacle] as Report<ChangeFields>,
+            or: text)
         return run.problem == nil ? 0 : 1
     }
 }
@@ -77,6 +81,7 @@ private struct TransferRun {
     private let limit: Int64
     private(set) var moved: Int64 = 0
     private(set) var left: Int64 = 0
+    private(set) var held: Int64 = 0
     private(set) var obstacle: String?
     /// Number of chosen messages; nil if all are meant.
     private var chosen: Int64?
@@ -122,6 +127,7 @@ private struct TransferRun {
             }
             moved += response.moved
             left = response.left
+            held = response.held
             obstacle = response.obstacle ?? obstacle
             guard let next = response.next else { return }
             range = [("from", .integer(next)), ("before", .integer(response.end))]

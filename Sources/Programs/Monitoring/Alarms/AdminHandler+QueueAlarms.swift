@@ -55,7 +55,7 @@ extension AdminHandler {
                 return Alarm(
                     code: .messagesKept, subject: .init(queue: queue),
                     text: "Queue \(queue.quotedWithHost) is keeping rejected or undeliverable messages for up to seven "
-                        + "days. \(count.grouped) are waiting.",
+                        + "days. It has \(count.grouped).",
                     advice:
                         "Fix the cause, and run '\(WayBack.redrive.command(for: queue))'. "
                         + "If they may be lost, mute the queue."
@@ -109,9 +109,9 @@ extension Alarm {
                     "The \(subject.label) could not route \(count), because \(cause). "
                     + "They are kept for up to seven days.",
                 advice:
-                    "Correct the routing key, or \(remedy). Then run '\(command)'. "
-                    + "If messages with any key may be lost at this "
-                    + "exchange, use 'holdfast alarm mute'.")
+                    "To deliver them, \(remedy), and run '\(command)'. If the key is wrong, correct the publisher, and "
+                    + "use 'holdfast queue move'. If messages with any key may be lost at this exchange, use "
+                    + "'holdfast alarm mute'.")
             return
         }
         self.init(

@@ -191,7 +191,7 @@ final class LeaderChannel {
     func spareCopies() -> [Int: SpareCopy]? {
         var copies: [Int: SpareCopy] = [:]
         for (position, (publication, options)) in staged.enumerated() where manager.isUnroutableNow(publication) {
-            guard let found = session.publisher.spareCopies(ofUnroutable: publication, options.union(.confirmed)) else {
+            guard let found = session.publisher.spareCopies(ofUnroutable: publication, options) else {
                 return nil
             }
             copies[position] = found.first

@@ -149,7 +149,7 @@ final class SessionPublisher: Publisher {
         if options.contains(.mandatory) || options.contains(.reply) { return [] }
         let sender = permissions.client.principal
         return manager.spareCopy(
-            ofUnroutable: message, in: host, from: sender, isConfirmed: options.contains(.confirmed)
+            ofUnroutable: message, in: host, from: sender
         ).map { [$0] }
     }
 
