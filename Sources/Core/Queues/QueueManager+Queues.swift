@@ -24,6 +24,7 @@ extension QueueManager {
         let name = declaration.name
         log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
             try requireVirtualHost(name.host)
+            let given = declaration
             var declaration = declaration
             var arguments = try validated(declaration.arguments, of: .queue(name))
             // RabbitMQ checks the types of arguments only for a new queue, so a redeclaration may give bytes for a
@@ -34,7 +35,13 @@ extension QueueManager {
             try requireValidSettings(of: declaration, isExclusive: isExclusive)
             if registry.queue(named: name) != nil {
                 let queue = try registry.existing(queue: name, for: client)
-                try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
+                do throws(QueueError) {
+                    try Self.require(declaration, isExclusive: isExclusive, isEquivalentTo: queue)
+                } catch {
+                    return try displace(queue, orThrow: error, failingTo: reply) { [self] in
+                        declare(given, isExclusive: isExclusive, by: client, permit: permit, reply)
+                    }
+                }
                 if !declaration.owner.isEmpty { queue.user = declaration.owner }
                 guard !isLogged, lifecycle.onRedeclared(queue) else { return try count(queue, reply) }
                 return declare(declaration, isExclusive: isExclusive, by: client, permit: permit, isLogged: true, reply)
@@ -57,6 +64,35 @@ extension QueueManager {
                     return reply(result.map { empty })
                 }
                 declare(declaration, isExclusive: isExclusive, by: client, permit: permit, reply)
+            }
+        }
+    }
+
+    /// Takes one step to free the name of a `dlq.<queue>` with only spare messages, which an application wants to
+    /// declare in its own way. The messages move to `dlq2.<queue>`, and then the queue is deleted. `retry` runs after
+    /// each step.
+    private func displace(
+        _ queue: LeaderQueue, orThrow refusal: QueueError, failingTo reply: @escaping QueueReply<QueueCounts>,
+        retry: @escaping () -> Void
+    ) throws(QueueError) {
+        guard context.broker.isOnlySpare(queue.key.topic), queue.consumers.count + queue.unacked.count == 0,
+            context.broker.routing.bindings.bindings(to: queue.id, rows: 0..<1).total == 0,
+            let source = DeadLetterQueue.source(of: queue.declaration)
+        else { throw refusal }
+        spares.fallbacks.giveUp(queue.name)
+        guard hasMessages(queue) else { return lifecycle.delete(queue, for: []) { _ in retry() } }
+        switch spares.fallbacks.queue(for: source, owner: queue.declaration.owner, .spare) {
+        case .creating: retry()
+        case .unavailable: throw refusal
+        case .found(let other):
+            var request = Transfer(to: .queue(other.name), limit: .max)
+            request.isDisplacement = true
+            transfer(from: queue.name, request) { result in
+                // Messages that a Kafka transaction holds back cannot move.
+                if case .success(let counts) = result, counts.obstacle != nil || queue.unstable > 0 {
+                    return reply(.failure(refusal))
+                }
+                if case .failure(.lowDisk) = result { reply(.failure(refusal)) } else { retry() }
             }
         }
     }

@@ -58,7 +58,7 @@ package final class QueueManager: QueueService {
         dispatcher = Dispatcher(
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
             scanner: scanner, lifecycle: lifecycle, deadLetters: deadLetters,
-            transfers: TransferMover(mover: mover, pending: pending))
+            transfers: TransferMover(mover: mover, pending: pending, spares: spares))
         streams = StreamDispatcher(context: context, scheduler: scheduler, registry: registry, reader: reader, log: log)
         delays = DelayScheduler(context: context, mover: pending)
         halfMessages = HalfMessageStore(context: context, log: log, mover: pending)

@@ -27,10 +27,9 @@ extension ManagementAPI {
         let source = call.name.sibling(try shovel.name("src-queue"))
         let target = call.name.sibling(try shovel.name("dest-queue"))
         if source == target { throw .badRequest("'src-queue' and 'dest-queue' are the same") }
-        if broker.number(ofQueue: source).flatMap(broker.queue)?.session != nil {
-            throw AdminError(QueueError.locked(source))
-        }
-        guard broker.number(ofQueue: source) != nil else { throw .missing("queue", source) }
+        guard let report = replica.report(ofQueue: source) else { throw .missing("queue", source) }
+        if report.isExclusive { throw AdminError(QueueError.locked(source)) }
+        if report.isStream { throw .badRequest("the messages of a stream cannot be moved") }
         let manager = try manager()
         let request = Transfer(to: .queue(target), limit: count)
         guard broker.number(ofQueue: target) == nil else { return move(from: source, request, manager, call) }

@@ -15,6 +15,7 @@ from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.essential
+UNROUTABLE = "holdfast.unroutable."
 PERSISTENT = {"delivery_mode": 2}
 
 
@@ -23,9 +24,9 @@ def tool(cluster):
     return lambda *words, code=0: holdfast(cluster, *words, "--admin", follower(cluster).admin, code=code)
 
 
-def kept(amqp, source, count):
+def kept(amqp, source, count, prefix="dlq."):
     """Waits until the queue for the spare messages of `source` has `count`, and returns its name."""
-    amqp.names.append(name := f"dlq.{source}")
+    amqp.names.append(name := prefix + source)
     wait_until(lambda: amqp.has_queue(name), SECONDS, name)
     amqp.wait_ready(name, count)
     return name
@@ -42,7 +43,7 @@ def test_messages_that_arrive_before_their_binding_are_routed_again(amqp, tool, 
         channel.basic_publish(exchange, "created", body, pika.BasicProperties(headers={"x-delay": 10}, **PERSISTENT))
     if kind == "transaction":
         channel.tx_commit()
-    spare = kept(amqp, exchange, 2)
+    spare = kept(amqp, exchange, 2, UNROUTABLE)
     assert "no queue matches" in tool("queue", "redrive", spare, code=1)
     queue = amqp.bound_queue(exchange, "created")
     assert tool("queue", "redrive", spare).startswith("moved 2 messages; 0 left")
@@ -52,8 +53,8 @@ def test_messages_that_arrive_before_their_binding_are_routed_again(amqp, tool, 
 
 
 def test_a_message_for_a_missing_queue_waits_for_its_declaration(amqp, tool):
-    amqp.publish(name := amqp.name(), b"early", **PERSISTENT)
-    spare = kept(amqp, name, 1)
+    amqp.connection.channel().basic_publish("", name := amqp.name(), b"early")
+    spare = kept(amqp, name, 1, UNROUTABLE)
     amqp.channel.queue_declare(name, durable=True)
     tool("queue", "redrive", spare)
     assert bodies(amqp.drain(name)) == [b"early"]
@@ -64,7 +65,7 @@ def test_returned_and_transient_messages_and_replies_are_not_kept(amqp):
     assert not amqp.is_routed("key", exchange, **PERSISTENT)
     amqp.publish("key", b"transient", exchange=exchange, delivery_mode=1)
     amqp.publish("amq.gen-gone", b"reply", **PERSISTENT)
-    assert not amqp.has_queue(f"dlq.{exchange}") and not amqp.has_queue("dlq.amq.gen-gone")
+    assert not amqp.has_queue(UNROUTABLE + exchange) and not amqp.has_queue(UNROUTABLE + "amq.gen-gone")
 
 
 @pytest.mark.parametrize("obstacle", ["no route", "is full"])
@@ -85,6 +86,27 @@ def test_a_rejected_job_is_kept_but_not_exported(amqp, cluster, tool):
     assert f'holdfast_queue_spare{{vhost="/",queue="{spare}"}} 1\n' in cluster.leader().get("/metrics")[1].decode()
     tool("queue", "redrive", spare)
     assert bodies(amqp.drain(queue)) == [b"job"]
+
+
+def test_an_application_declares_its_own_dead_letter_queue_later(amqp, tool):
+    amqp.publish(queue := amqp.queue(), b"1", b"2")
+    for _ in range(2):
+        amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
+    own = kept(amqp, queue, 2)
+    assert amqp.channel.queue_declare(own, durable=True).method.message_count == 2
+    assert amqp.channel.queue_declare(own, durable=True, arguments={"x-message-ttl": 5}).method.message_count == 0
+    spare = kept(amqp, queue, 2, "dlq2.")
+    assert json.loads(tool("queue", "describe", spare, "--json"))["spare"] == 2
+    tool("queue", "redrive", spare)
+    assert bodies(amqp.drain(queue)) == [b"1", b"2"]
+
+
+def test_no_message_overtakes_another_in_a_redrive(amqp, tool):
+    exchange = amqp.exchange("fanout", durable=True)
+    amqp.publish("", b"a" * 60, b"b" * 60, b"c", exchange=exchange, **PERSISTENT)
+    queue = amqp.bound_queue(exchange, max_length_bytes=100)
+    assert "is full" in tool("queue", "redrive", kept(amqp, exchange, 3, UNROUTABLE), code=1)
+    assert bodies(amqp.drain(queue)) == [b"a" * 60]
 
 
 def test_chosen_messages_of_an_error_queue_are_moved_or_deleted(amqp, tool):
@@ -145,13 +167,17 @@ def test_kept_messages_are_as_private_as_their_source_and_need_no_administrator(
         shop.channel.queue_declare("shop-orders", durable=True)
         worker.channel.queue_declare("worker-jobs", durable=True)
         with refused(403):
-            worker.get("dlq.shop")
+            worker.get(UNROUTABLE + "shop")
         as_shop, as_worker = (Api(tenants, login=f"{user}:secret") for user in ("shop", "worker"))
-        as_worker("/queue/move", 403, name="dlq.shop", to="worker-jobs")
-        as_shop("/queue/move", 403, name="dlq.shop", to="worker-jobs")
+        as_worker("/queue/move", 403, name=UNROUTABLE + "shop", to="worker-jobs")
+        as_shop("/queue/move", 403, name=UNROUTABLE + "shop", to="worker-jobs")
         shop.channel.queue_bind("shop-orders", "shop")
-        assert as_shop("/queue/redrive", name="dlq.shop")["moved"] == 1
+        assert as_shop("/queue/redrive", name=UNROUTABLE + "shop")["moved"] == 1
         assert bodies(shop.drain("shop-orders")) == [b"order"]
+        shop.channel.exchange_declare("shop-worker", "fanout", durable=True)
+        for user in (shop, worker):
+            user.publish("", b"event", exchange="shop-worker", **PERSISTENT)
+        assert [shop.ready(f"holdfast.unroutable{number}.shop-worker") for number in ("", 2)] == [1, 1]
 
 
 def test_a_subscriber_at_its_quota_neither_stalls_an_exchange_nor_loses_in_silence(tenants):
@@ -195,14 +221,16 @@ def test_a_flood_of_unroutable_messages_blocks_nobody_on_a_small_disk(new_cluste
         amqp.publish(other := amqp.name(), b"early", **PERSISTENT)
         amqp.channel.exchange_declare("flood", "direct", durable=True)
         if has_failed_job:
-            # The queue has the name of the exchange, so that its dead letter shares `dlq.flood` with the flood.
-            amqp.channel.queue_declare("flood", durable=True, arguments={"x-delivery-limit": 0})
-            amqp.publish("flood", b"failed")
-            amqp.channel.basic_reject(amqp.take("flood").tag)
-            kept(amqp, "flood", 1)
+            # A message without a bound shares the queue with the flood.
+            amqp.publish("key", b"spare", exchange="flood", **PERSISTENT)
+            amqp.publish(UNROUTABLE + "flood", b"failed")
         amqp.publish("key", *[os.urandom(100_000)] * 3_000, exchange="flood", **PERSISTENT)
         amqp.connection.process_data_events(0)
-        queue = Api(node)("/queue", name="dlq.flood")
-        assert not blocks and 0 < queue["spare"] < 600 and queue["spare"] + queue["drops"]["spare"] == 3_000
-        assert bodies(amqp.drain(f"dlq.{other}")) == [b"early"]
-        assert (amqp.take("dlq.flood").body == b"failed") == has_failed_job
+        queue = Api(node)("/queue", name=UNROUTABLE + "flood")
+        assert (
+            not blocks
+            and 0 < queue["spare"] < 600
+            and queue["spare"] + queue["drops"]["spare"] == 3_000 + has_failed_job
+        )
+        assert bodies(amqp.drain(UNROUTABLE + other)) == [b"early"]
+        assert (amqp.take(UNROUTABLE + "flood").body == b"failed") == has_failed_job

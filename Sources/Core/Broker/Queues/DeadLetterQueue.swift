@@ -1,16 +1,27 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// The queue `dlq.<source>`, which the leader makes for the messages of a queue or an exchange that have no other
-/// target. If the name is taken, the leader tries `dlq2.<source>`, `dlq3.<source>` and so on.
+/// The queue `dlq.<queue>`, which the leader makes for dead letters that have no other target. If the name is taken,
+/// the leader tries `dlq2.<queue>`, `dlq3.<queue>` and so on.
+///
+/// Unroutable messages go to `holdfast.unroutable.<exchange>` instead. Any publisher can cause such a queue, so its
+/// name must be one that no application wants.
 package enum DeadLetterQueue {
     package static let attempts = 1...99
     /// Queue argument that stores the source queue's name.
     fileprivate static let sourceArgument: ByteString = "x-dlq-source"
-    fileprivate static let marker: ByteString = "dlq"
+    private static let markers: (dead: ByteString, unroutable: ByteString) = ("dlq", "holdfast.unroutable")
+
+    /// Whether a queue's name begins like one of these.
+    package static func hasMarker(_ name: ByteString) -> Bool {
+        name.hasPrefix(markers.dead) || name.hasPrefix(markers.unroutable)
+    }
 
     /// Declaration of the dead-letter queue for `source`.
-    package static func declaration(for source: QueueName, owner: ByteString, attempt: Int) -> QueueDeclaration {
+    package static func declaration(
+        for source: QueueName, owner: ByteString, attempt: Int, isForUnroutable: Bool = false
+    ) -> QueueDeclaration {
+        let marker = isForUnroutable ? markers.unroutable : markers.dead
         var name = marker.bytes + (attempt == 1 ? "." : "\(attempt).").utf8 + source.name.bytes
         let arguments: FieldTable = [sourceArgument: .text(source.name)]
         if name.count > 255 {
@@ -26,7 +37,7 @@ package enum DeadLetterQueue {
 
     /// Name of the queue or exchange for which the leader has made `queue`; nil for the queues of clients.
     package static func source(of queue: QueueDeclaration) -> QueueName? {
-        guard queue.name.name.hasPrefix(marker), let name = queue.arguments[sourceArgument]?.text, name.count <= 255
+        guard hasMarker(queue.name.name), let name = queue.arguments[sourceArgument]?.text, name.count <= 255
         else { return nil }
         return queue.name.sibling(name)
     }
@@ -35,6 +46,7 @@ package enum DeadLetterQueue {
     /// queue. `markerEnd` is the length of the name up to the end of "dlq.", in bytes.
     fileprivate static func parse(_ topic: ByteString) -> (source: ByteString, markerEnd: Int)? {
         let start = topic.firstIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0
+        let marker = topic[start...].starts(with: markers.dead) ? markers.dead : markers.unroutable
         guard topic[start...].starts(with: marker) else { return nil }
         let rest = topic[start...].dropFirst(marker.count).drop { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
         guard rest.first == UInt8(ascii: "."), rest.count > 1 else { return nil }
@@ -50,7 +62,7 @@ package enum DeadLetterQueue {
 extension Broker {
     /// Whether the leader has made this queue as a `DeadLetterQueue`.
     package func isFallbackQueue(_ name: QueueName, _ arguments: FieldTable) -> Bool {
-        guard name.name.hasPrefix(DeadLetterQueue.marker), mayBeDeadLetterQueue(name.topicName)
+        guard DeadLetterQueue.hasMarker(name.name), mayBeDeadLetterQueue(name.topicName)
         else { return false }
         return arguments[DeadLetterQueue.sourceArgument] != nil
     }
@@ -69,7 +81,7 @@ extension Broker {
 
     /// The name that permissions must match: that of the source for a `DeadLetterQueue` that the leader has made.
     package func nameForPermissions(ofQueue name: QueueName) -> ByteString {
-        guard name.name.hasPrefix(DeadLetterQueue.marker), let queue = number(ofQueue: name).flatMap(queue(ofTopic:))
+        guard DeadLetterQueue.hasMarker(name.name), let queue = number(ofQueue: name).flatMap(queue(ofTopic:))
         else { return name.name }
         return (DeadLetterQueue.source(of: queue.declaration) ?? name).name
     }

@@ -186,7 +186,7 @@ final class DeadLetterMover: Moving {
         }
         letter.divert(unrouted)
         let found = spares.fallbacks.queue(
-            for: queue.name, owner: queue.declaration.owner, isForSpare: false, onCreated: retry(queue))
+            for: queue.name, owner: queue.declaration.owner, .deadLetters, onCreated: retry(queue))
         guard case .found(let fallback) = found, writer.hasCapacity(in: fallback, for: letter.message) else {
             return .wait(log.hasSpaceForMoves ? .noDeadLetterQueue : .lowDisk)
         }

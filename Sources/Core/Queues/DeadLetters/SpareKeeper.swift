@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// The place for a published message that has missed a queue, or all queues.
 package struct SpareCopy {
-    /// The queue `dlq.<source>`; nil if the message is dropped.
+    /// A `DeadLetterQueue`; nil if the message is dropped.
     fileprivate let fallback: LeaderQueue?
     /// Queue that a disk quota blocks; nil if the message is unroutable.
     fileprivate let missed: LeaderQueue?
@@ -50,7 +50,7 @@ final class SpareKeeper: Moving {
     /// Finds the queue for the spare messages of `queue`.
     func fallback(for queue: LeaderQueue, onCreated: @escaping () -> Void = {}) -> FallbackQueues.Lookup {
         guard keeps(from: queue) else { return .unavailable }
-        return fallbacks.queue(for: queue.name, owner: queue.declaration.owner, isForSpare: true, onCreated: onCreated)
+        return fallbacks.queue(for: queue.name, owner: queue.declaration.owner, .spare, onCreated: onCreated)
     }
 
     /// Chooses the place for the copy that a blocked queue cannot take; nil while a queue is being created.
@@ -68,10 +68,9 @@ final class SpareKeeper: Moving {
             !isDirect || !source.isGenerated && !mover.monitor.unroutable.isFormerReplyQueue(source),
             context.properties(of: message)?.isPersistent ?? mover.monitor.isLoss(message, at: exchange)
         else { return SpareCopy(fallback: nil, missed: nil) }
-        let declared = isDirect ? "" : context.broker.routing[exchange]?.owner ?? ""
-        let owner = declared.isEmpty && sender != .cluster ? sender.name : declared
+        let owner = sender.name
         let found = fallbacks.queue(
-            for: source, owner: owner, isForSpare: true,
+            for: source, owner: owner, .unroutable(sender: owner),
             mayCreate: {
                 if isDirect { orphans[owner, default: 0] += 1 }
                 return !isDirect || orphans[owner] ?? 0 <= Self.maximumOrphans
@@ -122,7 +121,7 @@ final class SpareKeeper: Moving {
 
     /// Whether a message of the queue is spare.
     func isSpare(_ offset: Int64, in queue: LeaderQueue) -> Bool {
-        queue.name.name.hasPrefix("dlq")
+        DeadLetterQueue.hasMarker(queue.name.name)
             && context.broker.queue(ofTopic: queue.key.topic)?.spare.offsets.contains(offset) == true
     }
 

@@ -19,6 +19,9 @@ package struct Transfer {
     /// The caller; nil if it has all permissions and no rate quota.
     package var client: (any TransferClient)?
 
+    /// Whether the messages only make way for an application's queue. They then stay as they are, and spare.
+    var isDisplacement = false
+
     /// Makes a request for the messages in `range`.
     package init(to destination: Destination, limit: Int, range: Range<Int64> = 0..<1 << 62) {
         self.destination = destination
@@ -51,6 +54,8 @@ final class RunningTransfer {
     let request: Transfer
     let reply: QueueReply<TransferResult>
     var result: TransferResult
+    /// Queues for which a message has stayed. Later messages for them stay, too, so that none overtakes it.
+    var blocked: Set<QueueID> = []
 
     init(_ request: Transfer, end: Int64, _ reply: @escaping QueueReply<TransferResult>) {
         self.request = request

@@ -7,13 +7,15 @@ import HoldfastRecords
 struct TransferMover: Moving {
     let mover: Mover
     let pending: PendingMover
+    let spares: SpareKeeper
 
     private enum Plan {
         case store(Publication)
         case stay(Obstacle)
     }
 
-    /// A publisher who was not allowed to write to the queues that its routing keys name. A redrive gives it no more.
+    /// A publisher who is not known to be allowed to write to the queues that its routing keys name. A redrive gives it
+    /// no more.
     private struct DeniedPublisher: Publisher {
         let payer: ByteString?
 
@@ -30,7 +32,7 @@ struct TransferMover: Moving {
         case .pending: return false
         case .gap(let offsets): log.skip(offsets, in: queue)
         case .message(let stored):
-            switch move(stored, of: queue, transfer.request) {
+            switch move(stored, of: queue, transfer) {
             case nil: transfer.result.moved += 1
             case .noDelayQueue?: return false
             case .overRateQuota?: return finish(transfer, of: queue)
@@ -62,6 +64,8 @@ struct TransferMover: Moving {
 
     private func finish(_ transfer: RunningTransfer, of queue: LeaderQueue) -> Bool {
         queue.waiters.requests.removeFirst()
+        // Another request would not know the blocked queues.
+        if !transfer.blocked.isEmpty { transfer.result.next = nil }
         log.whenStored {
             transfer.result.left = queue.counts.ready
             transfer.result.held = queue.unacked.count
@@ -71,7 +75,8 @@ struct TransferMover: Moving {
     }
 
     /// Moves or deletes a ready message. Returns the reason if it stays.
-    private func move(_ stored: StoredMessage, of queue: LeaderQueue, _ request: Transfer) -> Obstacle? {
+    private func move(_ stored: StoredMessage, of queue: LeaderQueue, _ transfer: RunningTransfer) -> Obstacle? {
+        let request = transfer.request
         if request.destination == .nowhere {
             log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
             take(stored, from: queue)
@@ -83,11 +88,21 @@ struct TransferMover: Moving {
         context.charge(Steps.request + letter.codingSteps)
         // A message that has never been in its queue may be a duplicate there.
         let isNew = request.destination == .origin && letter.history.origin?.queue.isEmpty == true
-        var publication: Publication
         switch plan(&letter, of: queue, request) {
         case .stay(let obstacle): return obstacle
-        case .store(let planned): publication = planned
+        case .store(let publication):
+            let isBehind = !transfer.blocked.isDisjoint(with: publication.queues)
+            let obstacle =
+                isBehind ? transfer.result.obstacle : store(stored, of: queue, as: publication, isNew: isNew, request)
+            if obstacle != nil, obstacle != .overRateQuota { transfer.blocked.formUnion(publication.queues) }
+            return obstacle
         }
+    }
+
+    private func store(
+        _ stored: StoredMessage, of queue: LeaderQueue, as given: Publication, isNew: Bool, _ request: Transfer
+    ) -> Obstacle? {
+        var publication = given
         var ids = [NewID?]()
         var filter = DuplicateFilter()
         for id in exchange(&publication.queues, with: []) {
@@ -106,14 +121,18 @@ struct TransferMover: Moving {
         }
         if publication.byteCount > context.settings.maximumQueueEntryBytes { return .tooLarge }
         let payer = request.client?.payer ?? ""
-        let sender = context.diskQuotas.isExceeded ? context.broker.owner(ofRecordsIn: queue.key.topic) : nil
-        if let obstacle = mover.obstacle(to: publication.topics, from: sender, payer: payer) { return obstacle }
+        if let obstacle = mover.obstacle(to: publication.topics, payer: payer) { return obstacle }
         mover.charge(publication.chargedBytes, to: payer)
         take(stored, from: queue)
         if publication.isUnroutable {
             log.settle(stored.offset, in: queue)
         } else {
             mover.move(stored, of: queue, as: publication, ids: ids, nil)
+        }
+        if request.isDisplacement, spares.isSpare(stored.offset, in: queue),
+            let target = registry.queue(given.queues[0])
+        {
+            spares.onStored(publication, in: target)
         }
         return nil
     }
@@ -129,7 +148,7 @@ struct TransferMover: Moving {
         let name: QueueName
         if case .queue(let target) = request.destination {
             name = target
-            letter.redirect(to: target.name)
+            if !request.isDisplacement { letter.redirect(to: target.name) }
             // The keys may lead to other queues when the message becomes a dead letter of its new queue.
             if let client = request.client, !letter.history.keysAreDenied {
                 let keys = letter.keys + letter.history.hiddenKeys

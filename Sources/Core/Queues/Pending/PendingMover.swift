@@ -164,9 +164,9 @@ final class PendingMover: Moving {
         let target = envelope.target
         if let exchange = envelope.exchange { return try exchanges.store(record, by: exchange, &envelope) }
         if context.diskQuotas.isExceeded,
-            !context.diskQuotas.allowMove(to: target.topic, from: sender(of: message, in: queue))
+            let obstacle = mover.obstacle(to: [target.topic], from: sender(of: message, in: queue))
         {
-            return .diskQuota
+            return obstacle
         }
         if let reason = context.broker.refusal(of: record, at: target) { return .refused(reason) }
         let time = IDTime(acknowledgedAt: message.envelope.acknowledgedAt)

@@ -39,8 +39,13 @@ final class MessageRouter {
         }
         if found.isInImport { throw .exchangeInImport }
         var stored = history(of: given, by: publisher, host: host, for: found.queues)
-        // The message may be kept and routed again, and must then stay out of the forbidden queues.
-        if found.isDenied, found.queues.isEmpty { stored = history(of: given, by: publisher, host: host).encode() }
+        if found.queues.isEmpty, publisher != nil, !given.message.exchange.isEmpty {
+            // A redrive may route the message again. Its keys must then not reach queues through the default exchange,
+            // because the publisher's permissions for those are unknown.
+            var history = history(of: given, by: nil, host: host)
+            history.keysAreDenied = true
+            stored = history.encode()
+        }
         var delayed: DelayedCopies?
         if !found.delaying.isEmpty {
             delayed = try DelayedCopies(

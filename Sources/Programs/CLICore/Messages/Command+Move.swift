@@ -13,7 +13,7 @@ extension Command {
         details: """
             The ready messages move oldest first, with all their properties. Each is always in exactly one of the two
             queues. The command needs permission to read NAME and to write to QUEUE. It stops at a full target, and the
-            exit code is 1 if a chosen message has not moved.
+            exit code is 1 if a chosen message has not moved. 'queue peek' shows what --contains and --id choose.
             """,
         examples: [
             "holdfast queue move billing_error --to billing", "holdfast queue move error --to billing --id 4711",

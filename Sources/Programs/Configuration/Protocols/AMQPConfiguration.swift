@@ -33,7 +33,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
                 in: 1...2_147_483_647),
             Setting(
                 "amqp-keep-spare-messages", "true|false",
-                "keep rejected and unroutable messages in dlq.<name> while there is room; set on all nodes", "true"),
+                "keep rejected and unroutable messages for seven days while there is room; set on all nodes", "true"),
             Setting(
                 "amqp-max-message-bytes", "BYTES",
                 "maximum size of an AMQP message body; at most half of max-request-bytes", "16777216",

@@ -107,7 +107,7 @@ extension Alarm {
                 code: .unroutable, subject: subject,
                 text:
                     "The \(subject.label) could not route \(count), because \(cause). "
-                    + "They are kept for up to seven days.",
+                    + "They are kept for seven days, while there is room.",
                 advice:
                     "To deliver them, \(remedy), and run '\(command)'. If the key is wrong, correct the publisher, and "
                     + "use 'holdfast queue move'. If messages with any key may be lost at this exchange, use "

@@ -56,7 +56,7 @@ export function queueColumns(answer) {
   const consumers = (queue) => amount(answer.fromLeader ? queue.consumers : null);
   const flowOf = (name, tone) => (queue) => flow(rateOf(answer, queue, name), tone);
   const name = (queue) => [h("a", { href: queueLink(queue) }, printable(queue.name)), badges(queue),
-    (feederOf(answer, queue) || /^dlq\d*\./.test(queue.name))
+    (feederOf(answer, queue) || /^(dlq|holdfast\.unroutable)\d*\./.test(queue.name))
       && h("span.wide-only", badge("dead letters", "critical"))];
   return {
     name: { title: "Queue", look: "name", cell: name },

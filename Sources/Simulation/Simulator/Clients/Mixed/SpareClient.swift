@@ -12,7 +12,7 @@ import HoldfastSimulatedIO
 final class SpareClient: AMQPClient {
     private static let exchange: ByteString = "spared-exchange"
     private static let queues: [ByteString] = ["spared-work", "spared-parking"]
-    private static let allQueues = queues + (queues + [exchange]).map { "dlq.\($0)" }
+    private static let allQueues = queues + queues.map { "dlq.\($0)" } + ["holdfast.unroutable.\(exchange)"]
     private static let maximumMessages = 300
 
     private unowned let workload: MixedWorkload
