@@ -464,7 +464,8 @@ def test_a_dead_letter_without_a_route_is_kept(amqp, cluster):
         amqp.publish(name, b"rejected")
         amqp.channel.basic_reject(amqp.take(name).tag, requeue=False)
     amqp.wait_ready(f"dlq.{queue}", 1)
-    assert not amqp.has_queue(f"dlq.{plain}") and amqp.ready(plain) == 0
+    amqp.wait_ready(f"dlq.{plain}", 1)
+    assert amqp.ready(plain) == amqp.ready(queue) == 0
 
 
 def test_an_unknown_virtual_host_is_refused(amqp):

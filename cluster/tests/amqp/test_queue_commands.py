@@ -3,6 +3,7 @@
 import json
 import re
 
+import pika
 import pytest
 
 from holdfast_cluster.testing.amqp_client import SECONDS, Client, bodies
@@ -112,7 +113,8 @@ def test_dead_letters_are_moved_back(amqp, tool):
 
     reject_all(3)
     assert tool("queue", "describe", name, "--json")["deadLettered"] == 3
-    assert tool("queue", "redrive", dead, "--limit", 1, "--json") == {"moved": 1, "left": 2}
+    first = tool("queue", "redrive", dead, "--limit", 1, "--json")
+    assert first == {"moved": 1, "left": 2, "held": 0, "obstacle": None}
     assert "moved 2 messages; 0 left" in tool("queue", "redrive", dead)
     assert bodies(amqp.drain(name)) == [b"1", b"2", b"3"] and amqp.ready(dead) == 0
 
@@ -127,10 +129,11 @@ def test_dead_letters_are_moved_back(amqp, tool):
 def test_drops_are_counted_by_reason_and_logged(amqp, cluster, tool):
     name = amqp.queue(max_length=1)
     amqp.publish(name, b"1", b"2", b"3")
-    amqp.channel.basic_reject(amqp.take(name).tag, requeue=False)
-    amqp.channel.basic_publish("", amqp.name(), b"for nobody")
-    assert tool("queue", "describe", name, "--json")["drops"] == {"rejected": 1, "maxlen": 2}
-    assert "3 (rejected 1, maxlen 2)" in tool("queue", "describe", name)
+    amqp.take(name)
+    amqp.publish(name, b"late", expiration="0")
+    amqp.channel.basic_publish("", amqp.name(), b"for nobody", pika.BasicProperties(delivery_mode=1))
+    assert tool("queue", "describe", name, "--json")["drops"] == {"expired": 1, "maxlen": 2}
+    assert "3 (expired 1, maxlen 2)" in tool("queue", "describe", name)
     page = cluster.leader().get("/metrics")[1].decode()
     assert f'holdfast_queue_drops_total{{vhost="/",queue="{name}",reason="maxlen"}} 2' in page
     assert re.search(r'holdfast_queues_drops_total{reason="unroutable"} [1-9]', page)

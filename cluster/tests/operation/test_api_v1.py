@@ -335,6 +335,15 @@ def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, t
     assert api("/queue/purge", name=name) == {"messages": 1}
 
 
+def test_chosen_messages_are_moved_and_deleted(api, amqp):
+    source, target = amqp.queue(), amqp.queue()
+    amqp.publish(source, b"0", b"1", b"2", b"3")
+    assert api("/queue/move", name=source, to=target, offsets=[1, 3]).items() >= {"moved": 2, "left": 2}.items()
+    assert api("/queue/delete-messages", name=source, offsets=[0]).items() >= {"moved": 1, "left": 1}.items()
+    api("/queue/move", 404, name=source, to=amqp.name())
+    assert (bodies(amqp.drain(source)), bodies(amqp.drain(target))) == ([b"2"], [b"1", b"3"])
+
+
 def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
     label = f"<app> {uuid.uuid4().hex[:8]}"
     with (

@@ -179,6 +179,8 @@ def management_table(ids):
     connection, channel = quote(ids.connection), quote(ids.connection + " (1)")
     queue, binding = f"queues/%2F/{LOCKED}", f"bindings/%2F/e/eve-x/q/{LOCKED}"
     user = {"password": "taken", "tags": ""}
+    shovel = {"src-uri": "amqp://", "src-queue": "shop-q", "src-delete-after": "queue-length"}
+    shovel |= {"dest-uri": "amqp://", "dest-queue": "eve-q"}
     rows = [
         ("GET overview", "overview", OPEN, OPEN, NO_ID),
         ("GET whoami", "whoami", OPEN, OPEN, NO_ID),
@@ -238,6 +240,7 @@ def management_table(ids):
             REFUSED,
             NO_ID,
         ),
+        ("PUT parameters/shovel/V/*", ("parameters/shovel/%2F/move", {"value": shovel}), REFUSED, REFUSED, NO_ID),
         ("PUT users/*", ("users/shop", user), REFUSED, REFUSED, NO_ID),
         ("POST users/bulk-delete", ("users/bulk-delete", {"users": ["shop"]}), REFUSED, REFUSED, NO_ID),
         ("PUT permissions/*/*", ("permissions/shop-host/eve", permission(".*")), REFUSED, REFUSED, NO_ID),
