@@ -68,6 +68,11 @@ extension QueueManager {
         }
     }
 
+    /// Whether a declaration that is not equivalent to `queue` may take its name.
+    func canDisplace(_ queue: LeaderQueue) -> Bool {
+        context.broker.isUnclaimed(queue.key.topic) && queue.consumers.count + queue.unacked.count == 0
+    }
+
     /// Takes one step to free the name of a `dlq.<queue>` with only spare messages, which an application wants to
     /// declare in its own way. The messages move to `dlq2.<queue>`, and then the queue is deleted. `retry` runs after
     /// each step.
@@ -75,10 +80,7 @@ extension QueueManager {
         _ queue: LeaderQueue, orThrow refusal: QueueError, failingTo reply: @escaping QueueReply<QueueCounts>,
         retry: @escaping () -> Void
     ) throws(QueueError) {
-        guard context.broker.isOnlySpare(queue.key.topic), queue.consumers.count + queue.unacked.count == 0,
-            context.broker.routing.bindings.bindings(to: queue.id, rows: 0..<1).total == 0,
-            let source = DeadLetterQueue.source(of: queue.declaration)
-        else { throw refusal }
+        guard canDisplace(queue), let source = DeadLetterQueue.source(of: queue.declaration) else { throw refusal }
         spares.fallbacks.giveUp(queue.name)
         guard hasMessages(queue) else { return lifecycle.delete(queue, for: []) { _ in retry() } }
         switch spares.fallbacks.queue(for: source, owner: queue.declaration.owner, .spare) {

@@ -62,8 +62,8 @@ package struct QueueTotals: Sendable {
     package internal(set) var deadLettersPending = 0
     package internal(set) var pending = 0
     package internal(set) var spare = 0
-    /// Number of the queues with only spare messages, and of the ready messages in them.
-    package internal(set) var onlySpare = (queues: 0, ready: 0)
+    /// Number of the queues that `Broker.isUnclaimed`, and of the ready messages in them.
+    package internal(set) var unclaimed = (queues: 0, ready: 0)
     package internal(set) var consumers = 0
     package internal(set) var counters = QueueCounters()
     package internal(set) var losses = QueueLosses()

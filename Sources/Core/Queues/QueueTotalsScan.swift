@@ -40,8 +40,8 @@ package struct QueueTotalsScan {
         totals.deadLettersPending += report.deadLettersPending
         totals.pending += report.pending
         totals.spare += report.spare
-        if manager.context.broker.isOnlySpare(report.number) {
-            totals.onlySpare = (totals.onlySpare.queues + 1, totals.onlySpare.ready + report.ready)
+        if manager.context.broker.isUnclaimed(report.number) {
+            totals.unclaimed = (totals.unclaimed.queues + 1, totals.unclaimed.ready + report.ready)
         }
         totals.consumers += report.consumers
         totals.counters += report.counters

@@ -153,7 +153,7 @@ extension Broker {
     /// The queue of a topic, unless it is exclusive, named by the server, or made only for spare messages.
     private func exportedQueue(_ number: UInt32) -> QueueDeclaration? {
         queue(ofTopic: number).flatMap {
-            $0.session != nil || $0.declaration.name.name.isReserved || isOnlySpare(number) ? nil : $0
+            $0.session != nil || $0.declaration.name.name.isReserved || isUnclaimed(number) ? nil : $0
         }?
         .declaration
     }

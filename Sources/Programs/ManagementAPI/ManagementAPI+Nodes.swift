@@ -137,9 +137,9 @@ extension ManagementAPI {
         totals.read { [self] totals in
             let sums: Report<ManagementTotalFields>? = totals.map {
                 [
-                    \.queues: $0.queues - $0.onlySpare.queues, \.consumers: $0.consumers,
+                    \.queues: $0.queues - $0.unclaimed.queues, \.consumers: $0.consumers,
                     \.counts: messageCounts(
-                        ready: $0.ready - $0.onlySpare.ready, unacked: $0.unacked - $0.unackedInStreams, row: ""),
+                        ready: $0.ready - $0.unclaimed.ready, unacked: $0.unacked - $0.unackedInStreams, row: ""),
                     \.stats: messageStats($0, row: ""),
                 ]
             }

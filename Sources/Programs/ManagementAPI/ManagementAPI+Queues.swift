@@ -56,10 +56,10 @@ extension ManagementAPI {
         try list(call, isSingle: isSingle, isSingle ? Items([item(call.name)]) : visibleQueues(call, item))
     }
 
-    /// Queues with only spare messages are left out, because autoscalers and monitors would take them for a backlog.
+    /// Unclaimed queues are left out, because autoscalers and monitors would take spare messages for a backlog.
     func visibleQueues(_ call: ManagementCall, _ item: @escaping (QueueName) -> Item?) -> Items {
         broker.queueCandidates.listItems { [self] number in
-            if broker.isOnlySpare(number) { return nil }
+            if broker.isUnclaimed(number) { return nil }
             return broker.queue(ofTopic: number).flatMap {
                 call.sees($0.declaration.name) ? item($0.declaration.name) : nil
             }

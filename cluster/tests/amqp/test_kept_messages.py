@@ -88,12 +88,33 @@ def test_a_rejected_job_is_kept_but_not_exported(amqp, cluster, tool):
     assert bodies(amqp.drain(queue)) == [b"job"]
 
 
-def test_an_application_declares_its_own_dead_letter_queue_later(amqp, tool):
+@pytest.mark.parametrize("claim", ["declare", "bind", "import"])
+def test_a_dead_letter_queue_is_listed_once_an_application_has_claimed_it(amqp, cluster, claim):
+    amqp.publish(queue := amqp.queue(), b"job")
+    amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
+    own, api = kept(amqp, queue, 1), Management(cluster.leader().management_port)
+    assert own not in json.dumps([api("GET queues"), api("GET definitions")])
+    if claim == "declare":
+        amqp.channel.queue_declare(own, durable=True)
+    elif claim == "bind":
+        amqp.channel.queue_bind(own, "amq.direct", own)
+    else:
+        api("POST definitions", {"queues": [{"name": own, "vhost": "/", "durable": True}]}, status=204)
+    assert own in json.dumps(api("GET queues")) and own in json.dumps(api("GET definitions")["queues"])
+    assert amqp.ready(own) == 1
+    with refused(406):
+        amqp.channel.queue_declare(own, durable=True, arguments={"x-message-ttl": 5})
+
+
+@pytest.mark.parametrize("is_imported", [False, True])
+def test_an_application_declares_its_own_dead_letter_queue_later(amqp, cluster, tool, is_imported):
     amqp.publish(queue := amqp.queue(), b"1", b"2")
     for _ in range(2):
         amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
     own = kept(amqp, queue, 2)
-    assert amqp.channel.queue_declare(own, durable=True).method.message_count == 2
+    if is_imported:
+        queues = [{"name": own, "vhost": "/", "durable": True, "arguments": {"x-message-ttl": 5}}]
+        Management(cluster.leader().management_port)("POST definitions", {"queues": queues}, status=204)
     assert amqp.channel.queue_declare(own, durable=True, arguments={"x-message-ttl": 5}).method.message_count == 0
     spare = kept(amqp, queue, 2, "dlq2.")
     assert json.loads(tool("queue", "describe", spare, "--json"))["spare"] == 2

@@ -74,6 +74,8 @@ package struct QueueState: Equatable, Sendable {
         package static let hasExpired = Marks(rawValue: 512)
         /// The queue has had `SpareMessages`.
         package static let hadSpare = Marks(rawValue: 1024)
+        /// An application has declared this `DeadLetterQueue`, too.
+        package static let isClaimed = Marks(rawValue: 2048)
     }
 
     package let declaration: QueueDeclaration

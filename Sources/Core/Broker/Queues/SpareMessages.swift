@@ -72,10 +72,15 @@ package struct SpareQueue: Sendable {
 }
 
 extension Broker {
-    /// Whether the topic is a queue that the leader has made, and that has only spare messages. Tools for RabbitMQ do
-    /// not expect such a queue.
+    /// Whether the topic is a queue that the leader has made, and that has only spare messages.
     package func isOnlySpare(_ number: UInt32) -> Bool {
         directory.slot(number).map { directory.topics[$0].isOnlySpare } ?? false
+    }
+
+    /// Whether RabbitMQ would not have this queue: it has only spare messages, and nobody has declared or bound it.
+    package func isUnclaimed(_ number: UInt32) -> Bool {
+        isOnlySpare(number) && queue(ofTopic: number)?.marks.contains(.isClaimed) == false
+            && routing.bindings.bindings(to: QueueID(number), rows: 0..<1).total == 0
     }
 
     /// Describes a topic's spare messages at `now`, in milliseconds since 1970; nil if it has never had any. They may

@@ -180,7 +180,7 @@ final class SpareKeeper: Moving {
         guard isEmpty, queue.uncommitted.count == 0, queue.consumers.count == 0,
             context.now - queue.usage.lastAt >= Self.orphanLifetime,
             context.broker.routing.bindings.bindings(to: queue.id, rows: 0..<1).total == 0,
-            !log.changing.contains(queue.name), scheduler.hasLogCapacity
+            !queue.marks.contains(.isClaimed), !log.changing.contains(queue.name), scheduler.hasLogCapacity
         else {
             countedOrphans[queue.declaration.owner, default: 0] += 1
             return

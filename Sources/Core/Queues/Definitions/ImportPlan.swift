@@ -140,14 +140,14 @@ package final class ImportPlan {
         }
         try manager.requireValidSettings(of: new, isExclusive: false)
         if let number = broker.number(ofQueue: name),
-            let old = registry.loaded[QueueID(number)] ?? registry.restored(number)
+            let old = registry.loaded[QueueID(number)] ?? registry.restored(number), !manager.canDisplace(old)
         {
             try QueueManager.require(new, isExclusive: false, isEquivalentTo: old)
             // Declare it again anyway: that counts as a use, and so delays the queue's automatic deletion.
             if new.isAutoDelete || old.settings.unusedLifetime != nil { _ = append(.queue(new)) }
             return false
         }
-        if manager.lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
+        if broker.number(ofQueue: name) == nil, manager.lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
         if let error = manager.context.environment.shardRefusal?(new) { throw error }
         var cost = 0
         for list in [registry.policies.list(of: name.host), policies[name.host] ?? []]

@@ -171,13 +171,19 @@ final class QueueLifecycle {
 
     // MARK: Declaring again
 
-    /// Keeps the end of an absent consumer from deleting a queue that a client has just declared. Returns true if the
-    /// reply must wait for the commit.
+    /// Keeps the end of an absent consumer from deleting a queue that a client has just declared. Also marks a
+    /// `DeadLetterQueue` as claimed. Returns true if the reply must wait for the commit.
     ///
     /// 1. A client consumes from an auto-delete queue at node 2, and node 2 dies.
     /// 2. The client declares the queue at node 3, and publishes to it. The leader may not know of the death yet.
     /// 3. The leader ends the old session. RabbitMQ would have deleted the queue in step 1, and made it anew in step 2.
     func onRedeclared(_ queue: LeaderQueue) -> Bool {
+        if DeadLetterQueue.source(of: queue.declaration) != nil, context.broker.rules.keepsSpareMessages,
+            !queue.marks.contains(.isClaimed)
+        {
+            log.add(.isClaimed, to: queue)
+            return true
+        }
         guard queue.owner == nil, isAutoDeleted(queue) else { return false }
         queue.declared = (context.now, context.now + Self.transitTime)
         log.setRedeclared(true, of: queue)
