@@ -88,33 +88,42 @@ def test_a_rejected_job_is_kept_but_not_exported(amqp, cluster, tool):
     assert bodies(amqp.drain(queue)) == [b"job"]
 
 
+@pytest.fixture
+def import_queue(tool, scratch):
+    def run(name, arguments):
+        queues = [{"name": name, "vhost": "/", "durable": True, "arguments": arguments}]
+        (file := scratch / "definitions.json").write_text(json.dumps({"queues": queues}))
+        tool("definitions", "import", file)
+
+    return run
+
+
 @pytest.mark.parametrize("claim", ["declare", "bind", "import"])
-def test_a_dead_letter_queue_is_listed_once_an_application_has_claimed_it(amqp, cluster, claim):
+def test_a_dead_letter_queue_is_listed_once_an_application_has_claimed_it(amqp, cluster, tool, import_queue, claim):
     amqp.publish(queue := amqp.queue(), b"job")
     amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
     own, api = kept(amqp, queue, 1), Management(cluster.leader().management_port)
-    assert own not in json.dumps([api("GET queues"), api("GET definitions")])
+    assert own not in json.dumps(api("GET queues"))
     if claim == "declare":
         amqp.channel.queue_declare(own, durable=True)
     elif claim == "bind":
         amqp.channel.queue_bind(own, "amq.direct", own)
     else:
-        api("POST definitions", {"queues": [{"name": own, "vhost": "/", "durable": True}]}, status=204)
-    assert own in json.dumps(api("GET queues")) and own in json.dumps(api("GET definitions")["queues"])
+        import_queue(own, {})
+    assert own in json.dumps(api("GET queues")) and own in tool("definitions", "export", "-")
     assert amqp.ready(own) == 1
     with refused(406):
         amqp.channel.queue_declare(own, durable=True, arguments={"x-message-ttl": 5})
 
 
 @pytest.mark.parametrize("is_imported", [False, True])
-def test_an_application_declares_its_own_dead_letter_queue_later(amqp, cluster, tool, is_imported):
+def test_an_application_declares_its_own_dead_letter_queue_later(amqp, tool, import_queue, is_imported):
     amqp.publish(queue := amqp.queue(), b"1", b"2")
     for _ in range(2):
         amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
     own = kept(amqp, queue, 2)
     if is_imported:
-        queues = [{"name": own, "vhost": "/", "durable": True, "arguments": {"x-message-ttl": 5}}]
-        Management(cluster.leader().management_port)("POST definitions", {"queues": queues}, status=204)
+        import_queue(own, {"x-message-ttl": 5})
     assert amqp.channel.queue_declare(own, durable=True, arguments={"x-message-ttl": 5}).method.message_count == 0
     spare = kept(amqp, queue, 2, "dlq2.")
     assert json.loads(tool("queue", "describe", spare, "--json"))["spare"] == 2
