@@ -57,7 +57,7 @@ struct DeadLetterTests {
     }
 
     @Test(.slow) func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
-        let rig = try QueueRig()
+        let rig = try QueueRig { $0.keepsSpareMessages = false }
         var events: [QueueLogEvent] = []
         try rig.replica.queueEnvironment.onLogEvent = { events.append($0) }
         try rig.declare("readings", ["x-max-length": .int32(1), "x-dead-letter-exchange": .text("amq.fanout")])

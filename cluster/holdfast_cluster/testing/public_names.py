@@ -46,6 +46,9 @@ def api(path):
     for route, methods in document.get("paths", {}).items():
         yield from (f"route {method} {route}" for method in methods)
         yield from (f"field {route} {name}" for name in fields(methods))
+        for schema, definition in document.get("components", {}).get("schemas", {}).items():
+            if f'schemas/{schema}"' in json.dumps(methods):
+                yield from (f"field {route} {name}" for name in fields(definition))
     for kind in document.get("components", {}).values():
         for schema, definition in kind.items():
             yield from (f"field {schema} {name}" for name in fields(definition))

@@ -78,7 +78,7 @@ class Tab:
 
     def choose(self, name):
         """Chooses an action in the view's menu."""
-        self.page.locator(".menu summary").click()
+        self.page.locator(".menu summary").first.click()
         self.press(name)
 
     def answer(self, confirm, **fields):

@@ -342,23 +342,6 @@ def test_a_dead_letter_leads_to_its_queue_and_is_moved_back(cluster, tab):
         assert bodies(amqp.drain(queue)) == [b"poison"]
 
 
-def test_messages_of_an_error_queue_are_moved_and_deleted(cluster, amqp, tab):
-    queue = amqp.queue()
-    amqp.names.append(errors := f"{queue}_error")
-    amqp.channel.queue_declare(errors, durable=True)
-    amqp.publish(errors, b"hopeless", b"order")
-    tab.open(follower(cluster), f"queue?name={errors}&vhost=/&open=0-0")
-    tab.sees("aside pre", "hopeless")
-    tab.page.locator("aside header details summary").click()
-    tab.page.get_by_role("button", name="Delete this message").click()
-    tab.answer("Delete message")
-    tab.sees(".toast", "The message was deleted")
-    tab.sees(".button.primary", "Move messages").click()
-    tab.answer("Move")
-    tab.sees(".toast", "1 message moved")
-    assert bodies(amqp.drain(queue)) == [b"order"]
-
-
 def test_a_queue_is_created_filled_purged_and_deleted(cluster, tab):
     tab.open(follower(cluster), "queues")
     tab.press("Create queue")

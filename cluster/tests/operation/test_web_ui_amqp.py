@@ -104,7 +104,8 @@ def test_a_hung_consumer_is_found_and_closed(cluster, tab, amqp):
 def test_unroutable_messages_are_explained_and_muted(cluster, tab, amqp):
     queue = amqp.bound_queue(exchange := amqp.exchange("topic"), "order.#")
     amqp.publish("odrer.paid", b"1", b"2", exchange=exchange)
-    show(tab, cluster, "overview", ".verdict.warning", "dropped 2 messages", "odrer.paid")
+    amqp.names.append(f"holdfast.unroutable.{exchange}")
+    show(tab, cluster, "overview", ".verdict.warning", "could not route 2 messages", "odrer.paid")
     for view in ("exchanges", f"exchange?name={exchange}"):
         show(tab, cluster, view, ".banner .warning", "odrer.paid")
     for view, title in (("topics", "Topics"), ("queues", "Queues"), ("exchange?name=amq.topic", "amq.topic")):
@@ -126,6 +127,23 @@ def test_unroutable_messages_are_explained_and_muted(cluster, tab, amqp):
     tab.answer("Unmute")
     tab.sees(".empty", "Nothing is muted")
     show(tab, cluster, "overview", ".verdict.warning", exchange)
+
+
+def test_messages_of_an_error_queue_are_moved_and_deleted(cluster, amqp, tab):
+    queue = amqp.queue()
+    amqp.names.append(errors := f"{queue}_error")
+    amqp.channel.queue_declare(errors, durable=True)
+    amqp.publish(errors, b"hopeless", b"order")
+    tab.open(follower(cluster), f"queue?name={errors}&vhost=/&open=0-0")
+    tab.sees("aside pre", "hopeless")
+    tab.page.locator("aside header details summary").click()
+    tab.page.get_by_role("button", name="Delete this message").click()
+    tab.answer("Delete message")
+    tab.sees(".toast", "The message was deleted")
+    tab.sees(".button.primary", "Move messages").click()
+    tab.answer("Move")
+    tab.sees(".toast", "1 message moved")
+    assert bodies(amqp.drain(queue)) == [b"order"]
 
 
 def test_a_muted_queue_has_no_notice(cluster, tab, amqp):

@@ -100,7 +100,8 @@ final class SpareKeeper: Moving {
             let publication = letter.publication(to: [fallback.id])
             if log.pendingBytes + publication.size <= context.settings.maximumQueueEntryBytes {
                 writer.store(publication)
-                onStored(publication, in: fallback)
+                let isLoss = copy.missed != nil || mover.monitor.isLoss(given.message, at: exchange)
+                onStored(publication, in: fallback, isReported: isLoss)
                 mover.monitor.onDiverted(from: copy.missed?.name ?? exchange, to: fallback, reason)
                 if copy.missed == nil {
                     mover.monitor.onUnroutable(given.message, at: exchange, from: client, keptIn: fallback.name.name)
@@ -112,11 +113,11 @@ final class SpareKeeper: Moving {
         log.countUnroutable(given.message, at: exchange, from: client)
     }
 
-    /// Marks the message that was just added to `fallback`.
-    func onStored(_ publication: Publication, in fallback: LeaderQueue) {
+    /// Marks the message that was just added to `fallback`. A broadcast without listeners causes no notice.
+    func onStored(_ publication: Publication, in fallback: LeaderQueue, isReported: Bool = true) {
         log.markLastAsSpare(bytes: publication.size, in: fallback)
         fallback.usage.lastAt = context.now
-        mover.monitor.onSpareKept(in: fallback)
+        if isReported { mover.monitor.onSpareKept(in: fallback) }
     }
 
     /// Whether a message of the queue is spare.

@@ -180,8 +180,10 @@ package final class Doctor: AdminHandler {
             let name = queue.declaration.name
             if broker.isMuted(queue.declaration) || name.belongsToForwarder { return [] }
             let isFallback = broker.isFallbackQueue(name, queue.declaration.arguments)
+            // Unroutable messages have a finding of their own, unless they are broadcasts that nobody has missed.
+            let source = DeadLetterQueue.source(of: queue.declaration).flatMap(broker.number(ofQueue:))
             let held =
-                isFallback
+                isFallback && (source != nil || !broker.isOnlySpare(number))
                 ? deadLetters(in: number, of: .init(queue: name), command: WayBack.redrive.command(for: name)) : []
             return held + drops(of: queue, manager) + repeatedIDs(in: number, of: .init(queue: name))
         }

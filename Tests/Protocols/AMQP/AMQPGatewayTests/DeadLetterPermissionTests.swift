@@ -120,7 +120,8 @@ struct DeadLetterPermissionTests {
         let manager = try #require(cluster.leader.node?.replica.leader?.queues)
         #expect(manager.totals.counters.published <= 11 && manager.totals.deadLettersPending > 0)
         cluster.nodes.run(milliseconds: 150_000)
-        #expect(manager.totals.counters.published == 65)
+        // The 24 copies that have visited all queues are kept as spare.
+        #expect(manager.totals.counters.published == 65 + 24 && manager.totals.spare == 24)
     }
 
     @Test(.slow) func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {

@@ -105,7 +105,7 @@ struct DelayedExchangeTests {
         #expect(try cluster.connect().ending(after: Self.declare(type: "x-delayed-message")) == "channel 406")
     }
 
-    @Test(.slow) func aFullQueueGetsItsCopyLaterAndDropsAreCounted() throws {
+    @Test(.slow) func aFullQueueGetsItsCopyLaterAndAnUnroutableMessageIsKept() throws {
         let cluster = try AMQPCluster()
         let (client, replica) = (try cluster.connect(declaring: "q"), cluster.gateway.hub.replica)
         try client.declare("one", [], ["x-max-length": .int8(1), "x-overflow": .text("reject-publish")])
@@ -116,8 +116,7 @@ struct DelayedExchangeTests {
         #expect(try client.drain() == ["a", "a"] && client.drain("once") == ["a"])
         #expect(replica.report(ofQueue: QueueName(host: "/", name: "one"))?.pending == 1)
         #expect(try client.drain("one") == ["a", "a"] && client.drain() == [])
-        #expect(
-            replica.broker.losses.queues.dropped == [.unroutable: 1] && cluster.gateway.hub.pendingCounts.delayed == 0)
+        #expect(try client.drain("holdfast.unroutable.e") == ["b"] && cluster.gateway.hub.pendingCounts.delayed == 0)
     }
 
     @Test(.slow) func aMandatoryMessageWaitsForARouteUnderEachLeader() throws {

@@ -96,8 +96,7 @@ struct LossReportTests {
             ("retry 1: ", "q", true, false), ("failed: ", "other", false, false), ("", "q", false, true),
             (nil, "other", true, true),
         ] as [(String?, ByteString, Bool, Bool)])
-    func aRejectionIsALossUnlessACopyWasPublished(stamp: String?, to key: ByteString, isOwn: Bool, isLoss: Bool) throws
-    {
+    func aRejectedJobIsKeptUnlessACopyWasPublished(stamp: String?, key: ByteString, isOwn: Bool, isKept: Bool) throws {
         let body = String(repeating: "job ", count: 20)
         let publisher = isOwn ? client : try cluster.connect()
         try client.declare("other")
@@ -106,7 +105,8 @@ struct LossReportTests {
         try publisher.call(.publish(stamp.map { $0 + body } ?? "a line for the log", to: key))
         try client.call(.methods(.reject(tag: 1, requeue: false)))
         cluster.nodes.run(milliseconds: 200)
-        #expect(broker.losses.queues.dropped[.rejected] == 1 && losses == (isLoss ? [.dropped] : []))
+        #expect(broker.losses.queues.dropped[.rejected] == (isKept ? nil : 1) && losses.isEmpty)
+        #expect(try manager.totals.spare == (isKept ? 1 : 0))
     }
 
     @Test(arguments: [("replies", false), ("never-declared", true), (nil, true)] as [(ByteString?, Bool)])

@@ -167,7 +167,7 @@ struct PublishTests {
 
     /// Each of the busy publishers has work for more than a turn of the event loop.
     @Test func aQuietPublisherPassesBusyOnes() throws {
-        let cluster = try AMQPCluster(node: { $0.stepsPerTurn = 1_000 })
+        let cluster = try AMQPCluster(node: { ($0.stepsPerTurn, $0.keepsSpareMessages) = (1_000, false) })
         let quiet = try cluster.connect(declaring: "q")
         let busy = try (0..<8).map { _ in try cluster.connect() }
         let bulk = ByteSlice.joined(Array(repeating: .publish("bulk", to: "nowhere"), count: 150))

@@ -15,6 +15,8 @@ final class SpareClient: AMQPClient {
     private static let allQueues = queues + queues.map { "dlq.\($0)" } + ["holdfast.unroutable.\(exchange)"]
     private static let maximumMessages = 300
 
+    static func owns(_ queue: ByteString) -> Bool { allQueues.contains(queue) }
+
     private unowned let workload: MixedWorkload
     private var sentCount = 0
     private var confirmed: Set<Int> = []
@@ -106,6 +108,7 @@ final class SpareClient: AMQPClient {
             return super.received(method, properties, body)
         }
         if properties.headers?["x-dlq-reason"] != nil { simulation.coverage[.spareKept] += 1 }
+        guard isOpen else { return }
         guard isAuditing else { return send(.reject(tag: tag, requeue: false)) }
         if !found.insert(number).inserted { check("M10: spared message \(number) is in two places") }
     }
@@ -119,6 +122,7 @@ final class SpareClient: AMQPClient {
 
     /// Gets all messages without settling them.
     private func collect(from queues: ArraySlice<ByteString>) {
+        guard isOpen else { return }
         guard let queue = queues.first else {
             isComplete = true
             return

@@ -242,6 +242,7 @@ final class SimulatedQueues {
         var wrong = leader.flatMap { simulation.stuckPendingMessages($0.broker) }
         for report in manager.reports(host: nil, from: "", limit: 500) {
             let name = report.declaration.name.name
+            if SpareClient.owns(name) { continue }
             guard report.ready > 0 || report.unacked > (name == ByteString(plan[.work].name) ? unacked : 0) else {
                 continue
             }
