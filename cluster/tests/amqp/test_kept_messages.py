@@ -215,8 +215,17 @@ def test_a_subscriber_at_its_quota_neither_stalls_an_exchange_nor_loses_in_silen
         shop.channel.exchange_declare("shop-worker", "fanout", durable=True)
         worker.channel.queue_declare("worker-jobs", durable=True)
         worker.channel.queue_bind("worker-jobs", "shop-worker")
-        with pytest.raises(NackError):
-            shop.publish("", *[os.urandom(100_000)] * 1_000, exchange="shop-worker")
+
+        def is_refused(count):
+            try:
+                shop.publish("", *[os.urandom(100_000)] * count, exchange="shop-worker")
+            except NackError:
+                return True
+            return False
+
+        # Quotas follow the readings of the free space, and one burst could fill so small a disk between two of them.
+        is_refused(680)
+        wait_until(lambda: is_refused(1), SECONDS, "the quota")
         shop.channel.queue_declare("shop-audit", durable=True)
         shop.channel.queue_bind("shop-audit", "shop-worker")
         shop.connection.channel().basic_publish("shop-worker", "", b"order")
