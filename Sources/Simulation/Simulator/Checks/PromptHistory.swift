@@ -13,10 +13,14 @@ struct PromptHistory {
     private var lastConfirm: UInt64 = 0
     /// Time since which the connection is served without a disturbance.
     private var servedSince: UInt64 = 0
+    /// Messages that were acked after the newest publish, and those that may therefore arrive once more.
+    private var ackedSincePublish: Set<Int> = []
+    private var requeued: Set<Int> = []
 
     /// Returns the number of a new message, from 1.
     mutating func send(at time: UInt64) -> Int {
         messages.append((time, false))
+        ackedSincePublish = []
         return messages.count
     }
 
@@ -30,8 +34,13 @@ struct PromptHistory {
         if let newest = messages.indices.last { messages[newest].isConfirmed = true }
     }
 
+    /// Records that a node without a leader has nacked the newest message. It turns the acks behind that into requeues.
+    mutating func onNacked() { requeued.formUnion(ackedSincePublish) }
+
     /// Returns the violation, or nil.
     mutating func receive(_ number: Int, at time: UInt64) -> String? {
+        ackedSincePublish.insert(number)
+        if requeued.remove(number) != nil { return nil }
         guard number > lastReceived, number <= messages.count else {
             return "S1: message \(number) has arrived twice, too late, or was never sent"
         }

@@ -61,7 +61,9 @@ final class SpareClient: AMQPClient {
                 }
             case 2...4: return call(.get(queue: random.pick(Self.queues), noAck: false)) { [unowned self] _ in step() }
             case 5, 6: transfer()
-            default: if sentCount < Self.maximumMessages { publish() }
+            default:
+                // A cluster keeps nothing before its upgrade.
+                if sentCount < Self.maximumMessages, replica?.broker.rules.keepsSpareMessages == true { publish() }
             }
             step()
         }

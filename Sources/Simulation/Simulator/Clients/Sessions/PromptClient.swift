@@ -37,7 +37,7 @@ final class PromptClient: SteppingClient {
         observeFaults()
         switch method {
         case .ack: history.onConfirmed(at: simulation.now)
-        case .nack where mayLackLeader: break
+        case .nack where mayLackLeader: history.onNacked()
         default: return super.onNotification(method)
         }
         finishStep(pause: 50_000...150_000, closesPerMille: 5)
