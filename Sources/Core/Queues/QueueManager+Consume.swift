@@ -132,7 +132,7 @@ extension QueueManager {
 
     /// Records that the client has published a copy of the message that it is about to reject.
     package func onRepublished(_ receipt: Receipt) {
-        registry.loaded[receipt.queue]?.alarm.copiedOffset = receipt.offset
+        registry.loaded[receipt.queue]?.alarm.copiedOffsets.insert(receipt.offset)
     }
 
     /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together. `payer` is

@@ -18,6 +18,12 @@ extension QueueManager {
             + reported(monitor.sampler.outgrownQueues, as: QueueNotice.slowConsumers)
     }
 
+    /// Whether all rejected messages that this leader has kept in a queue were published again by their consumers.
+    package func hasOnlyRetriedMessages(in name: QueueName) -> Bool {
+        guard isOpen, let alarm = registry.queue(named: name)?.alarm else { return false }
+        return alarm.hasGotCopiedMessages && !alarm.hasGotFailures
+    }
+
     /// Exchanges that have dropped, returned or kept messages within `age`, or within five minutes. `isCut` says that
     /// there may be more drops.
     package func unroutableDrops(within age: Duration? = nil) -> (drops: [UnroutableDrops], isCut: Bool) {

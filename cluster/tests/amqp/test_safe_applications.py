@@ -51,8 +51,10 @@ def test_safe_applications_cause_no_finding_and_no_alarm(new_cluster, scratch):
             for output, process in processes:
                 assert process.poll() is None, output.with_suffix(".log").read_text()
             # The applications must really cause the drops that do not count.
-            reasons = ("unroutable", "rejected", "expired")
+            reasons = ("unroutable", "expired")
             missing = [one for one in reasons if not metric(api.node, f'holdfast_queues_drops_total{{reason="{one}"}}')]
+            if not any(queue["name"].startswith("dlq.") for queue in api("/queues")["queues"]):
+                missing.append("rejected")
             missing += [path.stem for path in outputs.values() if len(path.read_text().splitlines()) < JOBS]
             print("waiting for", missing)
             assert api("/doctor", ignore="no-backup")["findings"] == []

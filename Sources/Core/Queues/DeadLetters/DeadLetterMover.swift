@@ -43,15 +43,16 @@ final class DeadLetterMover: Moving {
             case .maximumLength: .maximumLength
             case .deliveryLimit, .undeliverable: nil
             }
-        let isIntended =
-            drop == .rejected && queue.alarm.copiedOffset == message.offset || spares.isSpare(message.offset, in: queue)
+        let isSpare = spares.isSpare(message.offset, in: queue)
         guard let drop, queue.settings.deadLetterExchange == nil,
-            drop != .rejected || isIntended || !spares.keeps(from: queue)
+            drop != .rejected || isSpare || !spares.keeps(from: queue)
         else {
             return queue.backlog(for: reason).append(message.offset, bytes: Int(message.size), reason, payer: payer)
         }
         log.countDrop(drop, in: queue)
-        if isIntended { log.count(in: queue) { $0.intended += 1 } }
+        if queue.alarm.copiedOffsets.remove(message.offset) != nil || isSpare {
+            log.count(in: queue) { $0.intended += 1 }
+        }
         log.settle(message.offset, in: queue)
     }
 
@@ -81,15 +82,22 @@ final class DeadLetterMover: Moving {
                 return true
             case .drop(let drop):
                 log.countDrop(drop, in: queue)
+                if drop == .rejected, queue.alarm.copiedOffsets.contains(offset) {
+                    log.count(in: queue) { $0.intended += 1 }
+                }
                 log.settle(offset, in: queue)
             case .store(let letter, let targets, nil) where !letter.refusedBy.isEmpty:
                 passOn(stored, of: queue, as: letter, besides: targets, reason)
             case .store(let letter, let targets, let unrouted):
                 let publication = accept(letter, of: queue, for: targets, unrouted)
                 mover.move(stored, of: queue, as: publication, reason)
-                if letter.isSpare { spares.onStored(publication, in: targets[0]) }
-                if !reason.isLimit { for target in targets { target.alarm.hasGotFailures = true } }
+                // The copy is only a guess from the end of a body, so the original is kept, but without a notice.
+                let isCopied = letter.isSpare && queue.alarm.copiedOffsets.contains(offset)
+                if letter.isSpare { spares.onStored(publication, in: targets[0], isReported: !isCopied) }
+                if isCopied { targets[0].alarm.hasGotCopiedMessages = true }
+                if !reason.isLimit, !isCopied { for target in targets { target.alarm.hasGotFailures = true } }
             }
+            queue.alarm.copiedOffsets.remove(offset)
             backlog.removeFirst(bytes: stored.message.body.count)
         }
         return true

@@ -100,12 +100,11 @@ final class SpareKeeper: Moving {
             let publication = letter.publication(to: [fallback.id])
             if log.pendingBytes + publication.size <= context.settings.maximumQueueEntryBytes {
                 writer.store(publication)
-                let isLoss = copy.missed != nil || mover.monitor.isLoss(given.message, at: exchange)
-                onStored(publication, in: fallback, isReported: isLoss)
+                let isMissed =
+                    copy.missed != nil
+                    || mover.monitor.onUnroutable(given.message, at: exchange, from: client, keptIn: fallback.name.name)
+                onStored(publication, in: fallback, isReported: isMissed)
                 mover.monitor.onDiverted(from: copy.missed?.name ?? exchange, to: fallback, reason)
-                if copy.missed == nil {
-                    mover.monitor.onUnroutable(given.message, at: exchange, from: client, keptIn: fallback.name.name)
-                }
                 return
             }
         }
@@ -113,7 +112,7 @@ final class SpareKeeper: Moving {
         log.countUnroutable(given.message, at: exchange, from: client)
     }
 
-    /// Marks the message that was just added to `fallback`. A broadcast without listeners causes no notice.
+    /// Marks the message that was just added to `fallback`. One that nobody misses causes no notice.
     func onStored(_ publication: Publication, in fallback: LeaderQueue, isReported: Bool = true) {
         log.markLastAsSpare(bytes: publication.size, in: fallback)
         fallback.usage.lastAt = context.now

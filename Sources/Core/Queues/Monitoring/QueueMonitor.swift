@@ -15,8 +15,10 @@ struct AlarmState {
     var hasGotFailures = false
     /// Whether the `QueueSampler` has the queue.
     var isSampled = false
-    /// Offset of a message that a consumer has rejected after publishing a copy, until it is dropped.
-    var copiedOffset: Int64?
+    /// Offsets of the messages that consumers have rejected after publishing a copy, until they leave the queue.
+    var copiedOffsets: Set<Int64> = []
+    /// Whether this leader has kept such a message in the queue.
+    var hasGotCopiedMessages = false
 
     mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
 
@@ -63,15 +65,18 @@ final class QueueMonitor {
     }
 
     /// Reports a message that has reached no queue. `message` is nil if it was not read, and `keptIn` if it is dropped.
-    func onUnroutable(
+    /// Returns false if nobody misses the message.
+    @discardableResult func onUnroutable(
         _ message: QueueMessage?, at exchange: QueueName, from publisher: UnroutableDrops.Publisher?,
         keptIn: ByteString? = nil
-    ) {
+    ) -> Bool {
         if let message, !isLoss(message, at: exchange) {
-            return keptIn == nil ? events.add(.noListener, of: exchange, count: 1) : ()
+            if keptIn == nil { events.add(.noListener, of: exchange, count: 1) }
+            return false
         }
         if keptIn == nil { onDropped(.unroutable, at: exchange) }
         unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, keptIn: keptIn, context)
+        return true
     }
 
     func onSpareKept(in queue: LeaderQueue) { spares.onKept(in: queue, now: context.now) }

@@ -182,8 +182,9 @@ package final class Doctor: AdminHandler {
             let isFallback = broker.isFallbackQueue(name, queue.declaration.arguments)
             // Unroutable messages have a finding of their own, unless they are broadcasts that nobody has missed.
             let source = DeadLetterQueue.source(of: queue.declaration).flatMap(broker.number(ofQueue:))
+            let isExpected = broker.isOnlySpare(number) && (source == nil || manager.hasOnlyRetriedMessages(in: name))
             let held =
-                isFallback && (source != nil || !broker.isOnlySpare(number))
+                isFallback && !isExpected
                 ? deadLetters(in: number, of: .init(queue: name), command: WayBack.redrive.command(for: name)) : []
             return held + drops(of: queue, manager) + repeatedIDs(in: number, of: .init(queue: name))
         }

@@ -16,6 +16,8 @@ struct SubscriptionHistory {
         let place: Place
         let value: Int
         var isAborted = false
+        /// Whether a spool has aborted the record. From level 2 on, no group gets such a record.
+        var mayBeHidden = false
         /// Time at which the producer sent the message.
         var sent: UInt64 = 0
     }
@@ -185,7 +187,7 @@ private struct MessageLife {
         }
         // A rejection normally counts through its dead letter, but a reset can come before that is written.
         let rejected = end == .max ? 0 : acks.count { $0.type == .reject && $0.sent < time }
-        return tried + rejected + letters.count + (isDeleted || !isWanted ? 1 : 0)
+        return tried + rejected + letters.count + (isDeleted || !isWanted || message.mayBeHidden ? 1 : 0)
     }
 
     private func checkOutcome() -> Violation? {

@@ -96,7 +96,9 @@ struct LossReportTests {
             ("retry 1: ", "q", true, false), ("failed: ", "other", false, false), ("", "q", false, true),
             (nil, "other", true, true),
         ] as [(String?, ByteString, Bool, Bool)])
-    func aRejectedJobIsKeptUnlessACopyWasPublished(stamp: String?, key: ByteString, isOwn: Bool, isKept: Bool) throws {
+    func aRejectedJobIsKeptAndReportedUnlessItWasCopied(stamp: String?, key: ByteString, isOwn: Bool, isShown: Bool)
+        throws
+    {
         let body = String(repeating: "job ", count: 20)
         let publisher = isOwn ? client : try cluster.connect()
         try client.declare("other")
@@ -105,8 +107,9 @@ struct LossReportTests {
         try publisher.call(.publish(stamp.map { $0 + body } ?? "a line for the log", to: key))
         try client.call(.methods(.reject(tag: 1, requeue: false)))
         cluster.nodes.run(milliseconds: 200)
-        #expect(broker.losses.queues.dropped[.rejected] == (isKept ? nil : 1) && losses.isEmpty)
-        #expect(try manager.totals.spare == (isKept ? 1 : 0))
+        #expect(try manager.totals.spare == 1 && broker.losses.queues.dropped.isEmpty)
+        #expect(try manager.notices(limit: 9).count == (isShown ? 1 : 0))
+        #expect(try manager.hasOnlyRetriedMessages(in: name("dlq.q")) != isShown)
     }
 
     @Test(arguments: [("replies", false), ("never-declared", true), (nil, true)] as [(ByteString?, Bool)])

@@ -179,7 +179,10 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         for group in workload.groups where topic == SubscriptionPlan.topic {
             let place = SubscriptionHistory.Place(partition: Int32(key.partition), offset: record.offset)
             let sent = value < 0 ? 0 : workload.mixed.history.sendTimes[value]
-            group.history.messages.append(.init(place: place, value: value, isAborted: isAborted, sent: sent))
+            let mayBeHidden =
+                isAborted && value >= 0 && workload.mixed.history.messages[value].features.contains(.spool)
+            group.history.messages.append(
+                .init(place: place, value: value, isAborted: isAborted, mayBeHidden: mayBeHidden, sent: sent))
         }
         for group in workload.groups where topic == group.plan.deadLetterTopic {
             let place = SubscriptionHistory.Place(
