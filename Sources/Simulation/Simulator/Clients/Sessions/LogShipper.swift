@@ -73,7 +73,9 @@ final class LogShipper: AMQPClient {
 
     /// Requires the messages of each ended connection once its node has none pending. An earlier crash may lose them.
     private func watchNodes() {
-        if simulation.machines.contains(where: { $0.node?.replica.diskSpace.lastReading?.isLow == true }) {
+        // A leader also blocks writes for the low disk of a node that is down.
+        let disks = simulation.machines.compactMap { $0.node?.replica.diskSpace }
+        if disks.contains(where: { $0.lastReading?.isLow == true || $0.areWritesBlocked }) {
             metLowDisk.formUnion(pending.map(\.number))
         }
         pending.removeAll { socket in
