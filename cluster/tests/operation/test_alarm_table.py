@@ -461,7 +461,7 @@ def test_each_problem_is_named_everywhere_and_clears(new_cluster, prometheus, sc
         wait_until(is_complete, SECONDS, missing := [])
         assert_named(scene, expected, tab, prometheus)
         tab.page.get_by_role("link", name="About unroutable").click()
-        tab.sees(".prose", "an exchange has dropped a message")
+        tab.sees(".prose", "No binding matched")
 
         scene.command("cluster", "transfer", "--to", scene.successor.number)
         assert_named(scene, expected, tab, prometheus)
