@@ -112,7 +112,7 @@ enum Layers {
             "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
             "KafkaImport", "Digests", "COpenSSL",
         ]),
-        "KafkaImport": ["Bytes", "Records", "KafkaWire", "HoldfastClient"],
+        "KafkaImport": ["Bytes", "Records", "Compression", "KafkaWire", "HoldfastClient"],
         "CLICore": codecs.union([
             "Digests", "HoldfastClient", "KafkaImport", "NamePatterns", "SystemIO", "Records", "Reports", "Bytes",
             "ObjectStorage",

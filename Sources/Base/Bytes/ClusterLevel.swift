@@ -17,7 +17,7 @@ package struct ClusterLevel: Hashable, Comparable, Sendable, CustomStringConvert
     /// Released with commit 41322c458.
     package static let first = ClusterLevel(1, revision: 0)
     /// Not released. Raise the revision with each change of its formats or rules.
-    package static let second = ClusterLevel(2, revision: 5)
+    package static let second = ClusterLevel(2, revision: 6)
 
     /// All levels that this build reads and writes, ascending.
     package static let all = [migrated, first, second]

@@ -27,6 +27,8 @@ package struct LevelRules: Sendable {
     package var remembersRestores: Bool { level >= .second }
     /// Whether queues keep the messages that have no other place to go (`SpareMessages`).
     package var keepsSpareMessages: Bool { level >= .second }
+    /// Whether a partition remembers which of its records are imported (`ImportState`).
+    package var remembersImports: Bool { level >= .second }
 }
 
 extension ClusterLevel {
@@ -38,7 +40,7 @@ extension ClusterLevel {
             (.second, "ACLs for subnets"), (.second, "sealed RocketMQ secrets"), (.second, "revoked web sessions"),
             (.second, "detection of damage to the newest entries"),
             (.second, "defaults that keep unread records and the positions of groups"),
-            (.second, "keeping of rejected and unroutable messages"),
+            (.second, "keeping of rejected and unroutable messages"), (.second, "verified imports from Kafka"),
         ]
         return all.filter { self < $0.level && $0.level <= target }.map(\.gain)
     }

@@ -12,6 +12,8 @@ package struct ImportMark: Equatable, Sendable {
     }
 
     package static let settingName: ByteString = "holdfast.import"
+    /// Name of the setting that says how the copy differs from its source.
+    package static let failureName: ByteString = "holdfast.import.failure"
 
     package var state: State
     /// Id of the source's topic, as Kafka's tools print it.

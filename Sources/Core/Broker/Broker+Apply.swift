@@ -26,7 +26,7 @@ extension Broker {
         // Topic commands are previewed without a copy of the state. One request may check thousands of topics, and each
         // copy of a large directory takes many milliseconds.
         if let refusal = state.keysAsIDsRefusal(of: command) ?? state.harm(of: command) { return .refused(refusal) }
-        if let refusal = state.keepUnreadRefusal(of: command) { return .refused(refusal) }
+        if let refusal = command.refusal(at: level) ?? state.keepUnreadRefusal(of: command) { return .refused(refusal) }
         if let refusal = state.remoteStorageRefusal(of: command) { return .refused(refusal) }
         if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
@@ -46,6 +46,8 @@ extension Broker {
                 state.groupsByTopic.groupCount(ofTopic: topic) + state.locks.byTopic.groupCount(ofTopic: topic)
                 + subscriptions.count(ofTopic: topic)
             return (storedPartitionCount(ofTopic: topic) ?? 0) * (1 + groups)
+        case .topics(.configure(let topic, _, _)) where directory.isImporting(topic):
+            return storedPartitionCount(ofTopic: topic) ?? 0
         case .offsets(.commit(let group, let committed)):
             return state.newTopics(in: committed, of: group).reduce(0) { $0 + (storedPartitionCount(ofTopic: $1) ?? 0) }
         case .groups(.delete(let name)):
@@ -147,7 +149,10 @@ extension BrokerState {
         }
         let result = directory.apply(
             completed(command), by: author, index: appliedIndex, defaults: configs.topicDefaults)
-        if let configured { noteRetention(ofTopicAt: configured.slot, replacing: configured.old) }
+        if let configured {
+            noteRetention(ofTopicAt: configured.slot, replacing: configured.old)
+            noteCutover(ofTopicAt: configured.slot, replacing: configured.old)
+        }
         if case .delete(let topic) = command, directory.slot(topic) == nil {
             if let name { rememberReaders(ofTopic: topic, named: name) }
             forgetOffsets(ofTopic: topic, partitions: partitions)

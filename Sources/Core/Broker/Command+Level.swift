@@ -17,7 +17,9 @@ extension Command {
             ConfigCatalog.ofTopics.level(of: changes.compactMap { ConfigCatalog.topicName(ofBrokerSetting: $0.name) })
         case .configuration(.set(.group, let changes, _)): ConfigCatalog.ofSubscriptions.level(of: changes.map(\.name))
         case .access(.add(let bindings)): bindings.contains { $0.rule.network != nil } ? .second : .first
-        case .access(.setSealedKey), .access(.endSession), .offsets(.evict), .groups(.begin): .second
+        case .access(.setSealedKey), .access(.endSession), .offsets(.evict), .groups(.begin),
+            .records(.checkpointImport):
+            .second
         case .topics(.delete), .topics(.addPartitions), .topics(.addSources),
             .records(.produce), .records(.delete), .records(.expire), .records(.replace), .records(.expireIDs),
             .records(.addRemoteSegment),

@@ -211,15 +211,15 @@ extension KafkaClient {
                 ask(nodes.dropFirst())
             }
         }
-        // In Holdfast, the controller coordinates all groups. In Kafka, the coordinators are the leaders of this
-        // topic's partitions, and each response names a random broker as the controller. So ask all of these.
-        let topic = MetadataRequest(topics: [.init(name: "__consumer_offsets")], allowAutoTopicCreation: false)
-        send(topic, to: .controller, failures: loop.failures) { (response: MetadataResponse) in
-            let isHidden = response.topics.first?.errorCode == .topicAuthorizationFailed
-            let all = isHidden ? response.brokers.map(\.nodeId) : response.topics.flatMap(\.partitions).map(\.leaderId)
-            let nodes = Set(all + [response.controllerId])
-            if nodes.contains(-1) { throw HoldfastError.noLeader }
-            ask(nodes.sorted()[...])
+        // In Holdfast, the controller coordinates all groups, so a node that is down does not matter. Elsewhere, any
+        // broker may be a coordinator.
+        send(ApiVersionsRequest.own, to: .controller, failures: loop.failures) { (versions: ApiVersionsResponse) in
+            send(MetadataRequest(topics: []), to: .controller) { (response: MetadataResponse) in
+                try self.engine.metadata.update(response, isLastAttempt: false)
+                if response.controllerId < 0 { throw HoldfastError.noLeader }
+                let nodes = versions.holdfastCluster == nil ? response.brokers.map(\.nodeId) : [response.controllerId]
+                ask(nodes.sorted()[...])
+            }
         }
     }
 }

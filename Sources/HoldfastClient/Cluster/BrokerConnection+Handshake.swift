@@ -8,9 +8,16 @@ extension BrokerConnection {
         hint = engine.settings.tls == nil ? "; it may require TLS, or may not be a Kafka port" : ""
         // Version 3 has the features. Kafka serves it since 2.4.
         if engine.settings.credentials != nil { versions[ApiKey.apiVersions.rawValue] = 3...3 }
-        let request = ApiVersionsRequest(clientSoftwareName: "holdfast", clientSoftwareVersion: "1")
-        send(request, ApiVersionsResponse.self) { [self] result in
+        askForVersions(password: password, done)
+    }
+
+    private func askForVersions(password: String, _ done: @escaping Completion<Void>) {
+        send(ApiVersionsRequest.own, ApiVersionsResponse.self) { [self] result in
             result.then(done) { response in
+                if response.errorCode == .unsupportedVersion, versions[ApiKey.apiVersions.rawValue] != 0...0 {
+                    versions[ApiKey.apiVersions.rawValue] = 0...0
+                    return askForVersions(password: password, done)
+                }
                 try response.errorCode.check("\(address) refused to list its API versions")
                 for theirs in response.apiKeys {
                     guard let ours = ApiKey(rawValue: theirs.apiKey).map({ SupportedApis[$0] }) else { continue }
@@ -20,9 +27,7 @@ extension BrokerConnection {
                 }
                 hint = ""
                 // A Holdfast node names its cluster here already, so a node of another cluster gets no password.
-                let prefix = "holdfast.cluster="
-                let feature = response.supportedFeatures.first { $0.name.hasPrefix(ByteString(prefix)) }
-                try requireOwnCluster(feature.map { $0.name.dropFirst(prefix.utf8.count).description })
+                try requireOwnCluster(response.holdfastCluster)
                 guard let credentials = engine.settings.credentials else { return checkCluster(done) }
                 logIn(credentials, password) { $0.then(done) { self.checkCluster(done) } }
             }
@@ -145,5 +150,17 @@ extension BrokerConnection {
                 next(response.authBytes)
             }
         }
+    }
+}
+
+extension ApiVersionsRequest {
+    static var own: Self { Self(clientSoftwareName: "holdfast", clientSoftwareVersion: "1") }
+}
+
+extension ApiVersionsResponse {
+    /// Id of the cluster; nil if the broker is no Holdfast node, or if the version of the response is below 3.
+    var holdfastCluster: String? {
+        let prefix: ByteString = "holdfast.cluster="
+        return supportedFeatures.first { $0.name.hasPrefix(prefix) }?.name.dropFirst(prefix.count).description
     }
 }

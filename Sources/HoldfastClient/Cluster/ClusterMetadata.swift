@@ -91,9 +91,14 @@ package struct ClusterMetadata {
         return true
     }
 
-    package func leader(of topic: String, _ partition: Int32) -> Int32? {
+    package func leader(of topic: String, _ partition: Int32) -> Int32? { find(topic, partition)?.leader }
+
+    /// Epoch of the partition's leader; -1 if unknown.
+    package func leaderEpoch(of key: TopicPartition) -> Int32 { find(key.topic, key.partition)?.epoch ?? -1 }
+
+    private func find(_ topic: String, _ partition: Int32) -> Partition? {
         guard let known = topics[topic], known.partitions.indices.contains(Int(partition)) else { return nil }
-        return known.partitions[Int(partition)].leader
+        return known.partitions[Int(partition)]
     }
 }
 

@@ -93,5 +93,5 @@ extension Result where Failure == HoldfastError {
         }
     }
 
-    var error: HoldfastError? { if case .failure(let error) = self { error } else { nil } }
+    package var error: HoldfastError? { if case .failure(let error) = self { error } else { nil } }
 }

@@ -19,6 +19,8 @@ final class ImportCluster {
     let engine: ClientEngine
     let kafka: KafkaClient
     private let wait: ImportWait
+    /// Whether a partition of `__consumer_offsets` had no leader when the topics were last listed.
+    private(set) var hasOfflineGroups = false
 
     init(_ title: String, _ engine: ClientEngine, wait: @escaping ImportWait) {
         self.title = title
@@ -82,29 +84,48 @@ final class ImportCluster {
         return try responses.flatMap { try $0.get()[keyPath: outcomes] }
     }
 
-    /// Asks the leader of each partition, until each has a value, a permanent error or no time left. `read` may leave
-    /// out partitions for which the response had no room.
+    /// Asks the leader of each partition once. `read` may leave out partitions for which the response had no room.
+    func askLeadersOnce<Response: KafkaResponseBody, Value>(
+        _ operation: String, about keys: [TopicPartition], wait: Duration = .zero,
+        request: ([TopicPartition]) -> any KafkaRequestBody, read: (Response) -> Results<Value>
+    ) throws -> Results<Value> {
+        let byLeader = Dictionary(grouping: keys) { engine.metadata.leader(of: $0.topic, $0.partition) ?? -1 }
+        let calls = byLeader.sorted { $0.key < $1.key }.flatMap { leader, keys in keys.parts.map { (leader, $0) } }
+        let responses: [Result<Response, HoldfastError>] = try results(of: calls) { call, done in
+            kafka.attempt(request(call.1), at: call.0, wait: wait, done)
+        }
+        var found = Results<Value>()
+        for (call, response) in zip(calls, responses) {
+            let values = response.map(read)
+            for key in call.1 {
+                found[key] = values.flatMap {
+                    ($0[key] ?? .failure(.timedOut("\(operation) of \(key.name)", cause: nil))).mapError {
+                        $0.prefixed(title)
+                    }
+                }
+            }
+        }
+        return found
+    }
+
+    /// Like `askLeadersOnce`, with retries.
     func askLeaders<Response: KafkaResponseBody, Value>(
         _ operation: String, about keys: [TopicPartition], request: ([TopicPartition]) -> any KafkaRequestBody,
-        read: @escaping (Response) -> Results<Value>
+        read: (Response) -> Results<Value>
     ) throws -> Results<Value> {
+        try retry(keys) { try askLeadersOnce(operation, about: $0, request: request, read: read) }
+    }
+
+    /// Repeats `attempt` until each partition has a value or a permanent error, or until no time is left.
+    func retry<Value>(_ keys: [TopicPartition], _ attempt: ([TopicPartition]) throws -> Results<Value>) throws
+        -> Results<Value>
+    {
         var found = Results<Value>()
         var remaining = keys.sorted()
         var deadline = engine.now + engine.operationTimeout
         var failures = 0
         while !remaining.isEmpty {
-            let byLeader = Dictionary(grouping: remaining) { engine.metadata.leader(of: $0.topic, $0.partition) ?? -1 }
-            let calls = byLeader.sorted { $0.key < $1.key }.flatMap { leader, keys in keys.parts.map { (leader, $0) } }
-            let responses: [Result<Response, HoldfastError>] = try results(of: calls) { call, done in
-                kafka.attempt(request(call.1), at: call.0, done)
-            }
-            for (call, response) in zip(calls, responses) {
-                let values = response.map(read)
-                for key in call.1 {
-                    let missing = HoldfastError.timedOut("\(operation) of \(key.name)", cause: nil).prefixed(title)
-                    found[key] = values.flatMap { $0[key]?.mapError { $0.prefixed(title) } ?? .failure(missing) }
-                }
-            }
+            found.merge(try attempt(remaining)) { _, new in new }
             let count = remaining.count
             remaining.removeAll { if case .failure(let error)? = found[$0] { !error.isRetriable } else { true } }
             if remaining.count < count {
@@ -114,10 +135,14 @@ final class ImportCluster {
             if engine.now >= deadline { break }
             try pause(for: engine.backoff(after: failures))
             failures += 1
-            // If this fails, the next attempt reports the same problem.
-            _ = try results(of: [remaining]) { kafka.refreshLeaders(of: $0, $1) }
+            try refreshLeaders(of: remaining)
         }
         return found
+    }
+
+    /// If this fails, the next request for the partitions reports the same problem.
+    func refreshLeaders(of keys: [TopicPartition]) throws {
+        _ = try results(of: [keys]) { kafka.refreshLeaders(of: $0, $1) }
     }
 
     /// Finds a special offset (`OffsetLookup`) of each partition. With `isCommitted`, a partition ends before its first
@@ -152,6 +177,7 @@ final class ImportCluster {
             }
             if expected.allSatisfy({ topics[$0] != nil }) { break }
         }
+        hasOfflineGroups = topics["__consumer_offsets"]?.partitions.contains { $0.leaderId < 0 } == true
         return topics
     }
 
@@ -177,11 +203,5 @@ final class ImportCluster {
             }
         }
         return found
-    }
-
-    func groups() throws -> [GroupListing] {
-        try results(of: [()]) { _, done in
-            RetryLoop(engine, "listing the groups", attempt: kafka.listGroups, completion: done)
-        }[0].get()
     }
 }

@@ -10,13 +10,15 @@ extension Importer {
         var groups: [SourceGroup]
     }
 
-    /// Performs the cutover of all selected topics: copies the rest, compares both sides, sets the last offsets, and
-    /// opens the topics. Throws an `ImportError` and opens none if the source is in use, or if anything has failed.
-    /// - Returns: the numbers of the topics that were opened, and of the groups whose offsets were copied.
-    package func finish() throws -> (topics: Int, groups: Int) {
+    /// Performs the cutover of all selected topics: copies and verifies the rest, sets the last offsets, and opens the
+    /// topics. Throws an `ImportError` and opens none if the source is in use, or if anything has failed. Call `plan`
+    /// first.
+    package func finish() throws -> ImportOutcome {
+        try requireNoFailure()
         try prepare()
-        try revisitFinishedTopics()
-        if topics.isEmpty { return (0, 0) }
+        isPrepared = true
+        var outcome = ImportOutcome(groups: try revisitGroups())
+        if topics.isEmpty { return outcome }
         let first = try readSource(after: nil)
         try source.pause(for: settings.quietTime)
         let state = try readSource(after: first)
@@ -24,8 +26,7 @@ extension Importer {
         let starts = try source.offsets(of: partitions.map(\.key), at: OffsetLookup.earliest)
         try deleteRecords(before: partitions.map { ($0, starts[$0.key] ?? 0) })
         try compare(starts: starts, ends: state.ends)
-        try copySettings()
-        try copyOffsets(of: state.groups, .cutover)
+        try copyOffsets(of: skippingFinishedRecords(of: state.groups, ends: state.ends), .cutover)
         try warnOfExtraOffsets(beside: state.groups)
         // The steps since the last look may have taken long.
         guard try survey().isEmpty, partitions.allSatisfy({ state.ends[$0.key] != nil }) else {
@@ -33,32 +34,61 @@ extension Importer {
         }
         _ = try readSource(after: state)
         try requireNoFailure()
-        let opened = topics.count
+        try copySettings()
+        try requireNoFailure()
+        outcome.topics = topics.count
+        outcome.groups = max(outcome.groups, state.groups.count { !$0.offsets.isEmpty })
+        outcome.topicsWithDeletedKeys = topicsWithDeletedKeys.sorted()
         try open(at: state.ends)
-        return (opened, state.groups.count { !$0.offsets.isEmpty })
+        return outcome
     }
 
-    /// Checks that the source has got no records since an earlier cutover, and copies the groups that it has left out.
-    private func revisitFinishedTopics() throws {
-        let keys = finishedTopics.sorted { $0.key < $1.key }.flatMap { name, topic in
+    private var finishedKeys: [TopicPartition] {
+        finishedTopics.sorted { $0.key < $1.key }.flatMap { name, topic in
             (0..<Int32(topic.partitions)).map { TopicPartition(topic: name, partition: $0) }
         }
-        let ends = try source.offsets(of: keys, at: OffsetLookup.latest)
-        for run in keys.runs(by: \.topic) where Self.sum(of: ends, in: run) != finishedTopics[run[0].topic]?.endSum {
-            fail(topic: run[0].topic, "the source has got records since the cutover, which Holdfast lacks")
+    }
+
+    /// Fails the topics whose source has got records since their cutover. Returns the ends of the partitions.
+    @discardableResult
+    func checkFinishedTopics() throws -> [TopicPartition: Int64] {
+        let ends = try source.offsets(of: finishedKeys, at: OffsetLookup.latest)
+        for run in finishedKeys.runs(by: \.topic) {
+            let name = run[0].topic
+            if Self.sum(of: ends, in: run) == finishedTopics[name]?.endSum { continue }
+            finishedTopics[name] = nil
+            fail(
+                topic: name,
+                "the source has got records since the cutover, which Holdfast lacks. If no client has written to the copy, "
+                    + "delete it with 'holdfast topic delete \(name)', and import it again")
         }
+        return ends
+    }
+
+    /// Brings the groups up to date in the topics of an earlier cutover. Returns the number of those that it has moved.
+    private func revisitGroups() throws -> Int {
         try requireNoFailure()
-        if keys.isEmpty { return }
-        try copyOffsets(of: try readGroups(ofTopics: Set(finishedTopics.keys)).filter(\.isSelected), .afterCutover)
+        if finishedTopics.isEmpty { return 0 }
+        let names = Set(finishedTopics.keys)
+        let groups = try readGroups(ofTopics: names, stableIn: finishedKeys).filter(\.isSelected)
+        let reasons =
+            try activeMembers(of: groups, reading: names)
+            + groups.filter(\.isUnstable).map { "group '\($0.name)' has offsets in an open transaction" }
+        if !reasons.isEmpty { throw ImportError(reasons) }
+        let ends = try checkFinishedTopics()
         try requireNoFailure()
+        let count = try copyOffsets(of: skippingFinishedRecords(of: groups, ends: ends), .afterCutover)
+        try requireNoFailure()
+        return count
     }
 
     private static func sum(of ends: [TopicPartition: Int64], in keys: [TopicPartition]) -> Int64 {
         keys.reduce(0) { $0 &+ (ends[$1] ?? 0) }
     }
 
-    private func requireNoFailure() throws(ImportError) {
+    private func requireNoFailure() throws {
         if failures.isEmpty { return }
+        try storeFailures()
         throw ImportError(["correct the errors above, or leave those topics and groups out of the selection"])
     }
 
@@ -69,14 +99,14 @@ extension Importer {
         let stable = earlier == nil ? [:] : try source.offsets(of: keys, at: OffsetLookup.latest, isCommitted: true)
         let state = SourceState(
             ends: try source.offsets(of: keys, at: OffsetLookup.latest),
-            groups: try readGroups(requireStable: true).filter(\.isSelected))
+            groups: try readGroups(ofTopics: Set(topics.keys), stableIn: keys).filter(\.isSelected))
         guard let earlier else { return state }
         let growing = keys.filter { state.ends[$0] != earlier.ends[$0] }
         var reasons = growing.runs(by: \.topic).map { run in
             "topic '\(run[0].topic)' is still growing, in partition \(run.map { "\($0.partition)" }.summary)"
         }
         reasons += try openTransactions(in: keys.filter { stable[$0] ?? 0 < earlier.ends[$0] ?? 0 })
-        let members = try activeMembers(of: state.groups)
+        let members = try activeMembers(of: state.groups, reading: Set(topics.keys))
         reasons += members
         let before = Dictionary(earlier.groups.map { ($0.name, $0.offsets) }) { first, _ in first }
         for group in state.groups where !members.contains(where: { $0.hasPrefix("group '\(group.name)' ") }) {
@@ -123,23 +153,32 @@ extension Importer {
         }
     }
 
-    /// Waits until the destination has all offsets before `ends`. Throws if the copier makes no progress.
+    /// Copies and verifies all offsets before `ends`, and checks that what was verified earlier still stands. Throws if
+    /// that makes no progress.
     private func catchUp(to ends: [TopicPartition: Int64]) throws {
-        let began = source.engine.now
-        var behind = partitions
+        var progressedAt = source.engine.now
+        for partition in partitions {
+            partition.check.isStale = true
+            partition.needsValidation = true
+        }
         while true {
+            if try verify() { progressedAt = source.engine.now }
             try requireNoFailure()
-            behind.removeAll { $0.copiedEnd >= ends[$0.key] ?? 0 }
-            guard let first = behind.first else { return }
-            guard source.engine.now < max(began, copier.progressedAt) + source.engine.operationTimeout else {
-                let cause = first.delay?.description ?? "the source sends no records at offset \(first.position)"
-                throw HoldfastError.temporary("copying \(first.key.name) makes no progress: \(cause)")
+            let behind = partitions.first {
+                $0.check.isStale || $0.check.isInRound || $0.doneEnd ?? -1 < ends[$0.key] ?? 0
             }
-            try source.pause(for: .milliseconds(50))
+            guard let behind else { return }
+            guard source.engine.now < max(progressedAt, copier.progressedAt) + source.engine.operationTimeout else {
+                let cause =
+                    (behind.delay ?? behind.checkDelay)?.description
+                    ?? "the source sends no records at offset \(min(behind.position, behind.check.position))"
+                throw HoldfastError.temporary("copying \(behind.key.name) makes no progress: \(cause)")
+            }
+            try source.pause(for: settings.refreshInterval / 30)
         }
     }
 
-    /// Compares the numbers of partitions, their first and last offsets, and their last records.
+    /// Compares the numbers of partitions, and their first and last offsets.
     private func compare(starts: [TopicPartition: Int64], ends: [TopicPartition: Int64]) throws {
         let copies = try destination.topics()
         for topic in sortedTopics where copies[topic.copy.name]?.partitions.count != topic.partitions.count {
@@ -157,7 +196,6 @@ extension Importer {
                 "partition \(partition.key.partition) has the offsets \(original.0) to \(original.1) in the source, "
                     + "but \(copy.0) to \(copy.1) in Holdfast")
         }
-        try compareLastRecords(of: partitions)
         try requireNoFailure()
     }
 
@@ -175,11 +213,11 @@ extension Importer {
             let current = Dictionary((copies[topic.copy.name] ?? []).map { ($0.name, $0.value ?? "") }) { first, _ in
                 first
             }
-            let plan = TopicSettingsPlan(source: originals[topic.name] ?? [], current: current)
+            let plan = TopicSettingsPlan(source: SourceSettings(originals[topic.name] ?? []), current: current)
             if plan.copied.contains(where: { current[$0.name] != $0.value }) { pending.append((topic, plan)) }
         }
         while !pending.isEmpty {
-            let results = try configure(pending.map { ($0.topic, $0.plan.copied) })
+            let results = try configure(pending.map { ($0.topic.copy.name, $0.plan.copied) })
             for (var item, result) in zip(exchange(&pending, with: []), results) {
                 if !result.errorCode.isError {
                     warn(ofSkipped: item.plan, in: item.topic.name)
@@ -192,16 +230,20 @@ extension Importer {
         }
     }
 
-    private func configure(_ changes: [(topic: CopiedTopic, settings: [KafkaConfigSetting])]) throws
+    /// Changes settings of topics in the destination. A setting without a value is removed.
+    func configure(_ changes: [(topic: String, settings: [KafkaConfigSetting])], validateOnly: Bool = false) throws
         -> [IncrementalAlterConfigsResponse.Resource]
     {
         let resources = changes.map { change in
             IncrementalAlterConfigsRequest.Resource(
-                resourceType: 2, resourceName: ByteString(change.topic.copy.name),
-                configs: change.settings.map { .init(name: $0.name, operation: 0, value: $0.value) })
+                resourceType: 2, resourceName: ByteString(change.topic),
+                configs: change.settings.map {
+                    .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
+                })
         }
         return try destination.callController(
-            "changing the settings of topics", resources, request: { IncrementalAlterConfigsRequest(resources: $0) },
+            "changing the settings of topics", resources,
+            request: { IncrementalAlterConfigsRequest(resources: $0, validateOnly: validateOnly) },
             outcomes: \IncrementalAlterConfigsResponse.responses)
     }
 
@@ -211,7 +253,7 @@ extension Importer {
         let changes = all.map { topic in
             var mark = topic.mark
             mark.state = .finished(endSum: Self.sum(of: ends, in: topic.partitions.map(\.key)))
-            return (topic, [KafkaConfigSetting(name: ImportMark.settingName, value: mark.text)])
+            return (topic.copy.name, [KafkaConfigSetting(name: ImportMark.settingName, value: mark.text)])
         }
         for (topic, result) in zip(all, try configure(changes)) {
             if result.errorCode.isError {

@@ -17,8 +17,13 @@ extension Importer {
         let name: String
         let partitions: Int
         let mark: ImportMark
+        let source: SourceSettings
         var settings: TopicSettingsPlan
     }
+
+    /// Beginnings of the names of topics that Amazon MSK, Redpanda and Kafka's tiered storage write for themselves,
+    /// without marking them as internal. They never stop growing, so they would prevent the cutover.
+    private static let vendorPrefixes = ["__amazon_msk_canary", "_redpanda.", "__redpanda.", "__remote_log_metadata"]
 
     private var sourceID: ByteString { ByteString(source.engine.clusterID ?? "unknown") }
 
@@ -32,7 +37,7 @@ extension Importer {
             throw HoldfastError(.invalidArgument, "--from and --bootstrap name the same cluster")
         }
         let own = known.filter { name in
-            guard case .success(let mark?)? = marks[settings.prefix + name] else { return false }
+            guard let mark = marks[settings.prefix + name]?.value?.mark else { return false }
             return mark.clusterID == sourceID && !mark.isFinished
         }
         let originals = try source.topics(expecting: own).filter { try !$0.value.isInternal && isWanted($0.key) }
@@ -40,16 +45,17 @@ extension Importer {
             fail(topic: name, "the source has deleted it, or no longer lets this user describe it")
         }
         let sourceSettings = try source.settings(of: originals.keys.filter { topics[$0] == nil }.sorted())
-            .merging(try source.settings(CopiedTopic.settingNames, of: sortedTopics.map(\.name))) { all, _ in all }
+            .merging(try source.settings(SourceSettings.compactionNames, of: sortedTopics.map(\.name))) { all, _ in all
+            }
         var work = TopicWork()
         var defaults: [ByteString: ByteString]?
         var added: [CopiedPartition] = []
         for (name, original) in originals.sorted(by: { $0.key < $1.key }) where !original.partitions.isEmpty {
             do {
-                let configs = try sourceSettings[name]?.get() ?? []
+                let configs = SourceSettings(try sourceSettings[name]?.get() ?? [])
                 if let copy = copies[settings.prefix + name] {
-                    let mark = try marks[settings.prefix + name].required("the settings of '\(name)'").get()
-                    added += try track(name, original, copy, mark, configs, &work)
+                    let state = try marks[settings.prefix + name].required("the settings of '\(name)'").get()
+                    added += try track(name, original, copy, state, configs, &work)
                     continue
                 }
                 if topics[name] != nil {
@@ -62,7 +68,8 @@ extension Importer {
                     clusterID: sourceID)
                 let plan = TopicSettingsPlan(source: configs, current: defaults ?? [:])
                 work.creations.append(
-                    Creation(name: name, partitions: original.partitions.count, mark: mark, settings: plan))
+                    Creation(
+                        name: name, partitions: original.partitions.count, mark: mark, source: configs, settings: plan))
             } catch let error as ImportError {
                 fail(topic: name, error.description)
             } catch let error as HoldfastError where !error.isRetriable && error != Self.notHoldfast {
@@ -76,19 +83,29 @@ extension Importer {
         return work
     }
 
-    private func isWanted(_ name: String) throws -> Bool {
-        try !failedTopics.contains(name) && finishedTopics[name] == nil && settings.selectsTopic(name)
+    func isWanted(_ name: String) throws -> Bool {
+        guard !failedTopics.contains(name), finishedTopics[name] == nil, try settings.topics.contains(name) else {
+            return false
+        }
+        guard Self.vendorPrefixes.contains(where: name.hasPrefix), try !settings.topics.plainNames().contains(name)
+        else {
+            return true
+        }
+        vendorTopics.insert(name)
+        return false
     }
 
     /// Checks that `copy` comes from `original`. Returns the partitions that are new to this importer.
     private func track(
-        _ name: String, _ original: MetadataResponse.Topic, _ copy: MetadataResponse.Topic, _ mark: ImportMark?,
-        _ configs: [DescribeConfigsResponse.Config], _ work: inout TopicWork
+        _ name: String, _ original: MetadataResponse.Topic, _ copy: MetadataResponse.Topic, _ state: CopyState,
+        _ configs: SourceSettings, _ work: inout TopicWork
     ) throws(ImportError) -> [CopiedPartition] {
-        guard let mark, mark.clusterID == sourceID else {
+        guard let mark = state.mark, mark.clusterID == sourceID else {
             if topics[name] != nil { throw ImportError(["it was opened in Holdfast without a cutover"]) }
-            let origin = mark.map { ", which comes from the cluster \($0.clusterID)" } ?? ""
-            throw ImportError(["Holdfast already has a topic of this name\(origin); --exclude-topics leaves it out"])
+            let origin = state.mark.map { ", which comes from the cluster \($0.clusterID)" } ?? ""
+            throw ImportError([
+                "Holdfast already has a topic or a queue of this name\(origin); delete that, or use --exclude-topics"
+            ])
         }
         guard mark.topicID == "\(original.topicId)" else {
             throw ImportError(["the source has deleted and recreated it; abandon the copy, and import it again"])
@@ -98,14 +115,18 @@ extension Importer {
             finishedTopics[name] = (endSum, original.partitions.count)
             return []
         }
+        if !state.failure.isEmpty { onStoredFailure(state.failure, of: name) }
         if failedTopics.contains(name) { return [] }
         let topic =
             topics[name]
             ?? CopiedTopic(
-                name: name, sourceID: original.topicId, copy: (settings.prefix + name, copy.topicId), mark: mark)
+                name: name, sourceID: original.topicId, copy: (settings.prefix + name, copy.topicId), mark: mark,
+                settings: configs, isRedpanda: sourceID.hasPrefix("redpanda."))
         guard topic.copy.id == copy.topicId else { throw ImportError(["it was deleted and recreated in Holdfast"]) }
         topics[name] = topic
-        topic.update(configs)
+        // The copy has the settings that the source had when the import began.
+        topic.note(state.settings)
+        topic.note(configs)
         if copy.partitions.count < original.partitions.count { work.growths.append((name, original.partitions.count)) }
         let count = max(min(copy.partitions.count, original.partitions.count), topic.partitions.count)
         let added = (topic.partitions.count..<count).map { CopiedPartition(topic, Int32($0)) }
@@ -113,9 +134,9 @@ extension Importer {
         return added
     }
 
-    /// Gives partitions to the copier, unless the source has changed records that an earlier run has copied.
+    /// Gives partitions to the copier.
     private func resume(_ added: [CopiedPartition]) throws {
-        do { try compareLastRecords(of: added.filter { $0.step != .stopped }) } catch {
+        do { try loadCheckpoints(of: added.filter { $0.step != .stopped }) } catch {
             forget(added)
             throw error
         }
@@ -133,9 +154,10 @@ extension Importer {
     private func defaultSettings(like name: String) throws -> [ByteString: ByteString] {
         let topic = CreateTopicsRequest.Topic(
             name: ByteString(settings.prefix + name), numPartitions: 1, replicationFactor: -1, assignments: [],
-            configs: [])
+            configs: [.init(name: ImportMark.failureName, value: "")])
         let result = try create([topic], validateOnly: true).first.required("topic '\(name)'")
         if result.errorCode == .topicAlreadyExists { throw HoldfastError.temporary("'\(name)' was just created") }
+        if result.errorCode == .invalidConfig { throw Self.notHoldfast }
         try result.errorCode.check("Holdfast refuses to create it", result.errorMessage)
         let defaults = Dictionary((result.configs ?? []).map { ($0.name, $0.value ?? "") }) { first, _ in first }
         guard defaults[ImportMark.settingName] != nil else {

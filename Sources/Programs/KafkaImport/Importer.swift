@@ -5,8 +5,9 @@ import HoldfastRecords
 
 /// Copies topics and group offsets from a Kafka cluster into Holdfast. It only reads from the source.
 ///
-/// All state is in the destination: an `ImportMark` says from where a topic comes, and the end of each partition says
-/// how far it is copied. So an importer can be killed at any time, and several can run at once.
+/// All state is in the destination: an `ImportMark` says from where a topic comes, the end of each partition how far it
+/// is copied, and a checkpoint how far it is verified. So an importer can be killed at any time, and several can run at
+/// once.
 package final class Importer {
     /// Largest log entry that a leader proposes, in bytes.
     private static let maximumEntryBytes = 32 << 20
@@ -22,7 +23,18 @@ package final class Importer {
     var failedTopics: Set<String> = []
     /// Reasons why topics and groups are not being copied.
     package private(set) var failures: [String] = []
+    /// Differences that the destination has yet to store, by the names of the copies.
+    var unstoredFailures: [String: String] = [:]
+    var topicsWithDeletedKeys: Set<String> = []
+    /// Selected topics that are left out because the source writes them for itself.
+    var vendorTopics: Set<String> = []
     private var roundDelay: String?
+    /// Whether all topics were found, and the offsets of the groups were copied once.
+    var isPrepared = false
+    /// Ends that the source had at the time `seenAt`.
+    private var milestone: (ends: [TopicPartition: Int64], seenAt: Instant)?
+    /// Latest time for which all that the source had then is verified.
+    private var verifiedAsOf: Instant?
 
     /// `wait` must run both engines.
     package init(
@@ -34,15 +46,9 @@ package final class Importer {
         self.destination = ImportCluster("Holdfast", destination, wait: wait)
         self.onEvent = onEvent
         copier = Copier(source: source, destination: destination)
-        copier.onFailure = { [weak self] in self?.fail(topic: $0.name, $1) }
-        copier.acceptsDeletion = { [weak self] topic, loss in
-            if settings.acceptsDeletions {
-                onEvent(.warning("topic '\(topic.name)': \(loss)"))
-            } else {
-                self?.fail(topic: topic.name, loss + ". To go on without them, add --accept-deletions")
-            }
-            return settings.acceptsDeletions
-        }
+        copier.onFailure = { [weak self] in self?.fail($0, $1) }
+        copier.onDifference = { [weak self] in self?.report($0, in: $1) }
+        copier.acceptsDeletion = { [weak self] in self?.acceptsDeletion(of: $0, in: $1) ?? false }
     }
 
     package func close() {
@@ -58,11 +64,13 @@ package final class Importer {
     package var progress: ImportProgress {
         let partitions = partitions
         let lags = partitions.compactMap(\.lag)
+        let isKnown = isPrepared && !topics.isEmpty && lags.count == partitions.count
         return ImportProgress(
             topics: topics.count, partitions: partitions.count, records: copier.copiedRecords,
-            bytes: copier.copiedBytes,
-            lag: lags.count == partitions.count ? lags.reduce(0) { $0 + min($1, .max - $0) } : nil,
-            delay: partitions.first { $0.delay != nil }?.delay?.description ?? roundDelay)
+            bytes: copier.copiedBytes, lag: isKnown ? lags.reduce(0) { $0.saturatingAdding($1) } : nil,
+            keepsUp: isKnown && verifiedAsOf.map { source.engine.now - $0 < settings.refreshInterval * 2 } == true,
+            failures: failures.count,
+            delay: partitions.lazy.compactMap { $0.delay ?? $0.checkDelay }.first?.description ?? roundDelay)
     }
 
     func fail(_ reason: String) {
@@ -76,25 +84,68 @@ package final class Importer {
         if failedTopics.insert(name).inserted { fail("topic '\(name)': \(reason)") }
     }
 
+    func fail(_ partition: CopiedPartition, _ reason: String) {
+        fail(topic: partition.topic.name, "partition \(partition.key.partition): \(reason)")
+    }
+
+    /// Warns or fails, because the source has deleted the offsets. Returns whether the topic goes on.
+    func acceptsDeletion(of offsets: Range<Int64>, in partition: CopiedPartition) -> Bool {
+        let loss =
+            "the source deleted the offsets \(offsets.lowerBound) to \(offsets.upperBound - 1) before they were copied"
+        if settings.acceptsDeletions {
+            onEvent(.warning("topic '\(partition.topic.name)': partition \(partition.key.partition): \(loss)"))
+        } else {
+            fail(partition, loss + ". To go on without them, add --accept-deletions")
+        }
+        return settings.acceptsDeletions
+    }
+
     // MARK: Following
 
     /// Copies until every topic is finished, abandoned or has failed. Temporary errors are retried without a limit.
     package func follow() throws {
         while true {
             let began = source.engine.now
-            do {
+            try retryingLater {
+                try storeFailures()
                 try prepare()
                 if topics.isEmpty { return }
-                try deleteRecords(before: partitions.compactMap { one in one.sourceRange.map { (one, $0.start) } })
-                try copyOffsets(of: try readGroups().filter(\.isSelected), .following)
-                roundDelay = nil
-            } catch let error as HoldfastError where error.isRetriable {
-                roundDelay = error.description
+                try copyOffsets(of: try readGroups(ofTopics: Set(topics.keys)).filter(\.isSelected), .following)
+                isPrepared = true
             }
-            // With many groups, a round takes long. Most of the time is left for records.
-            let pause = roundDelay == nil ? (source.engine.now - began) * 4 : .zero
-            try source.pause(for: max(settings.refreshInterval, min(pause, .seconds(60))))
+            if topics.isEmpty, unstoredFailures.isEmpty, roundDelay == nil { return }
+            // With many groups, these steps take long. Most of the time is left for records.
+            let pause = roundDelay == nil ? min((source.engine.now - began) * 4, .seconds(60)) : .zero
+            let due = source.engine.now + max(settings.refreshInterval, pause)
+            while source.engine.now < due {
+                // Each round compares some records again, so a busy partition must not have too many.
+                let next = source.engine.now + settings.refreshInterval / 4
+                let delay = roundDelay
+                try retryingLater { try verify() }
+                roundDelay = roundDelay ?? delay
+                noteMilestone()
+                if case let now = source.engine.now, now < next { try source.pause(for: next - now) }
+            }
         }
+    }
+
+    private func retryingLater(_ steps: () throws -> Void) throws {
+        do {
+            try steps()
+            roundDelay = nil
+        } catch let error as HoldfastError where error.isRetriable {
+            roundDelay = error.description
+        }
+    }
+
+    private func noteMilestone() {
+        let partitions = partitions
+        if let milestone {
+            guard partitions.allSatisfy({ $0.doneEnd ?? -1 >= milestone.ends[$0.key] ?? 0 }) else { return }
+            if partitions.count == milestone.ends.count { verifiedAsOf = milestone.seenAt }
+        }
+        let ends = partitions.compactMap { one in one.source.map { (one.key, $0.end) } }
+        milestone = (Dictionary(uniqueKeysWithValues: ends), source.engine.now)
     }
 
     /// Creates the missing topics and partitions, and starts to copy them.
@@ -107,7 +158,7 @@ package final class Importer {
         }
     }
 
-    private func maximumAppendBytes() throws -> Int {
+    func maximumAppendBytes() throws -> Int {
         let broker = destination.engine.metadata.controller ?? 0
         let resource = DescribeConfigsRequest.Resource(
             resourceType: 4, resourceName: "\(broker)", configurationKeys: ["socket.request.max.bytes"])
@@ -124,27 +175,40 @@ package final class Importer {
 
     /// Deletes in the destination what the source has deleted, as far as it is copied.
     func deleteRecords(before sourceStarts: [(partition: CopiedPartition, start: Int64)]) throws {
-        var targets: [TopicPartition: (offset: Int64, topic: String)] = [:]
-        for (partition, start) in sourceStarts where min(start, partition.copiedEnd) > 0 {
-            targets[partition.copyKey] = (min(start, partition.copiedEnd), partition.key.topic)
+        let requests = sourceStarts.compactMap {
+            partition, start -> (CopiedPartition, DeleteRecordsRequest.Partition)? in
+            let offset = min(start, partition.copiedEnd)
+            guard offset > partition.copiedStart else { return nil }
+            return (partition, .init(partitionIndex: partition.key.partition, offset: offset))
         }
-        let starts = try destination.offsets(of: targets.keys.sorted(), at: OffsetLookup.earliest)
-        let due = starts.filter { $0.value < targets[$0.key]?.offset ?? 0 }.keys.sorted()
-        let results = try destination.askLeaders("deleting records", about: due) { keys in
+        try sendToDeleteRecords("deleting the records that the source has deleted", requests) { $0.copiedStart = $1 }
+    }
+
+    /// `onDone` gets each partition that has succeeded, with its start offset.
+    func sendToDeleteRecords(
+        _ operation: String, _ requests: [(CopiedPartition, DeleteRecordsRequest.Partition)],
+        onDone: (CopiedPartition, Int64) -> Void
+    ) throws {
+        let rows = Dictionary(uniqueKeysWithValues: requests.map { ($0.copyKey, $1) })
+        let results = try destination.askLeaders(operation, about: requests.map(\.0.copyKey)) { keys in
             DeleteRecordsRequest(
-                topics: keys.topics { .init(partitionIndex: $0.partition, offset: targets[$0]?.offset ?? 0) },
-                timeoutMs: destination.engine.brokerTimeout)
+                topics: keys.topics { rows[$0] ?? .init() }, timeoutMs: destination.engine.brokerTimeout)
         } read: { (response: DeleteRecordsResponse) in
-            response.topics.results { key, result throws(HoldfastError) in
-                try result.errorCode.check("deleting the records of \(key.name) that the source has deleted")
+            response.topics.results { _, result throws(HoldfastError) in
+                // If the copy was abandoned, the next survey says so.
+                let isGone = [.unknownTopicOrPartition, .unknownTopicId].contains(result.errorCode)
+                if !isGone { try result.errorCode.check(operation) }
+                return isGone ? nil : result.lowWatermark
             } index: {
                 $0.partitionIndex
             }
         }
-        for key in due {
-            guard case .failure(let error)? = results[key], let topic = targets[key]?.topic else { continue }
-            if error.isRetriable { throw error }
-            fail(topic: topic, error.description)
+        for (partition, _) in requests {
+            switch results[partition.copyKey] {
+            case .success(let start?)?: onDone(partition, start)
+            case .failure(let error)?: if error.isRetriable { throw error } else { fail(partition, error.description) }
+            default: break
+            }
         }
     }
 
@@ -153,10 +217,10 @@ package final class Importer {
     /// Selected topics of the destination that are being imported, with their marks. It asks only the destination.
     package func unfinishedTopics() throws -> [(name: String, id: KafkaUUID, mark: ImportMark)] {
         let all = try destination.topics()
-        let names = try all.keys.filter { try sourceName(ofCopy: $0).map(settings.selectsTopic) == true }.sorted()
+        let names = try all.keys.filter { try sourceName(ofCopy: $0).map(settings.topics.contains) == true }.sorted()
         let marks = try marks(of: names)
         return names.compactMap { name in
-            guard case .success(let mark?)? = marks[name], !mark.isFinished, let topic = all[name] else { return nil }
+            guard let mark = marks[name]?.value?.mark, !mark.isFinished, let topic = all[name] else { return nil }
             return (name, topic.topicId, mark)
         }
     }
@@ -186,14 +250,29 @@ package final class Importer {
     }
 
     static var notHoldfast: HoldfastError {
-        HoldfastError(.invalidArgument, "the destination is not a Holdfast cluster; check --from and --bootstrap")
+        HoldfastError(
+            .invalidArgument,
+            "the destination is not a Holdfast cluster, or has an "
+                + "older version than this command; check --from and --bootstrap")
     }
 
-    /// Reads the marks of topics in the destination; nil for a topic that was not imported.
-    func marks(of names: [String]) throws -> [String: Result<ImportMark?, HoldfastError>] {
-        try destination.settings([ImportMark.settingName], of: names).mapValues { result in
-            if case .success([]) = result { throw Self.notHoldfast }
-            return result.map { $0.first?.value.flatMap(ImportMark.init) }
+    /// Reads what topics of the destination say about their import.
+    func marks(of names: [String]) throws -> [String: Result<CopyState, HoldfastError>] {
+        let wanted = [ImportMark.settingName, ImportMark.failureName] + SourceSettings.compactionNames
+        return try destination.settings(wanted, of: names).mapValues { result in
+            let settings = result.map(SourceSettings.init)
+            if let found = settings.value, found.all[ImportMark.failureName] == nil { throw Self.notHoldfast }
+            return settings.map(CopyState.init)
         }
     }
+}
+
+/// The settings of a topic in the destination that concern its import.
+struct CopyState {
+    let settings: SourceSettings
+
+    /// Nil for a topic that was not imported.
+    var mark: ImportMark? { settings.all[ImportMark.settingName].flatMap { ImportMark($0.value) } }
+    /// Empty unless a difference was found.
+    var failure: String { settings.all[ImportMark.failureName]?.value.description ?? "" }
 }

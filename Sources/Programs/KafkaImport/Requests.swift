@@ -30,13 +30,15 @@ extension ListOffsetsRequest {
 }
 
 extension ListOffsetsResponse {
-    var offsets: ImportCluster.Results<Int64> {
+    var offsets: ImportCluster.Results<Int64> { places.mapValues { $0.map(\.offset) } }
+
+    var places: ImportCluster.Results<Partition> {
         topics.results { key, found throws(HoldfastError) in
-            try found.errorCode.check(key.name)
+            try found.errorCode.checkReading(key.name)
             guard (0..<1 << 56).contains(found.offset) else {
                 throw .temporary("\(key.name) has offset \(found.offset)")
             }
-            return found.offset
+            return found
         } index: {
             $0.partitionIndex
         }
@@ -93,6 +95,10 @@ extension Dictionary {
         for key in keys { values[key] = try self[key].required("\(key)").get() }
         return values
     }
+}
+
+extension Result {
+    var value: Success? { if case .success(let value) = self { value } else { nil } }
 }
 
 extension TopicPartition {

@@ -10,6 +10,7 @@ extension Permissions {
         switch command {
         case .topics(let command): try require(command)
         case .records(.delete(let key, _)): try require(.delete, topic: key.topic)
+        case .records(.checkpointImport): if mustRefuseImport { throw .notAllowed(.cluster) }
         case .producers(.allocate):
             if !allowWritingSomewhere { try require(.idempotentWrite, .cluster, AclResource.clusterName) }
         case .transactions(let command): try require(command)
@@ -37,7 +38,7 @@ extension Permissions {
         case .create(let name, _, _, let configs, _):
             if !allowCreating(topic: name) { try require(.create, .topic, name) }
             let mark = configs.first { $0.name == ImportMark.settingName }?.value
-            try require(changingImportMark: nil, to: mark)
+            if mark.flatMap(ImportMark.init)?.isFinished == false { try require(importing: name) }
         case .delete(let topic): try require(.delete, topic: topic)
         case .addPartitions(let topic, _): try require(.alter, topic: topic)
         case .configure(let topic, let changes, let replacesAll):
@@ -46,7 +47,13 @@ extension Permissions {
                 let old = broker.topic(number: topic)?.overrides.first { $0.name == change.name }
                 try require(changingImportMark: old?.value, to: change.value)
             }
-            guard let name = broker.name(ofTopic: topic), deny(.delete, .topic, name) else { return }
+            guard let name = broker.name(ofTopic: topic) else { return }
+            if broker.settings(ofTopic: topic).isImporting,
+                changes.contains(where: { $0.name == ImportMark.failureName })
+            {
+                try require(importing: name)
+            }
+            guard deny(.delete, .topic, name) else { return }
             if broker.removesMore(fromTopic: topic, after: changes, replacesAll: replacesAll) {
                 try require(.delete, .topic, name)
             }
@@ -57,6 +64,14 @@ extension Permissions {
     /// Whether the client may not begin, fill or end an import. If so, this counts and logs a refusal. An import skips
     /// the checks for producers, so it needs the permission that Kafka's brokers have for replication.
     package var mustRefuseImport: Bool { mustRefuse(.clusterAction, .cluster, AclResource.clusterName) }
+
+    /// Requires all that an import will need until its cutover, so that a dry run notices what is missing.
+    private func require(importing topic: ByteString) throws(BrokerError) {
+        if mustRefuseImport { throw .notAllowed(.cluster) }
+        for operation in [AclOperation.read, .write, .delete, .alter, .alterConfigs] {
+            try require(operation, .topic, topic)
+        }
+    }
 
     /// Only a mark of a running import is protected. Tools that manage topics copy and delete the other values.
     private func require(changingImportMark old: ByteString?, to new: ByteString?) throws(BrokerError) {

@@ -73,6 +73,12 @@ package enum ConfigCatalog {
                 'copying', the topic is read-only. Changing it requires ClusterAction on the cluster.
                 """),
         ConfigDefinition(
+            name: ImportMark.failureName, type: .string, defaultValue: "", rule: .shortText, level: .second,
+            documentation: """
+                Difference that 'holdfast import kafka' has found between the topic and its source. It cannot be \
+                removed while the topic is being imported.
+                """),
+        ConfigDefinition(
             name: SubscriptionSettings.messageTypeName, type: .string, defaultValue: "normal",
             rule: .oneOf(["normal", "fifo"]), level: .first,
             documentation: """

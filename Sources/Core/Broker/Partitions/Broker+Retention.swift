@@ -13,7 +13,11 @@ extension Broker {
     ///
     /// Records from the first open transaction on are always kept, and so are those that the topic keeps for a group.
     /// So are the retries that a group has not finished: a redrive may have deleted their dead letters. Only a limit
-    /// that is set on the retry topic itself deletes those. During an import, the source decides what is deleted.
+    /// that is set on the retry topic itself deletes those.
+    ///
+    /// During an import, the source decides what is deleted. After the cutover, imported records expire by their
+    /// timestamps alone. Kafka deletes only whole segments, so it keeps up to one more than its limits allow. Imported
+    /// records therefore get `segment.bytes` on top of `retention.bytes`, and see `dueEnd` for those that are unread.
     ///
     /// A `retention.ms` that nobody has set follows `builtInRetentionStart`, which needs `pressure`.
     package func retention(
@@ -28,7 +32,7 @@ extension Broker {
             let partition = topic.partitions[position]
             let key = PartitionKey(topic: number, partition: UInt32(position))
             let due = max(
-                partition.retentionStart(limit), builtIn.map { builtInRetentionStart(of: key, $0, pressure) } ?? 0)
+                dueEnd(of: key, partition, limit), builtIn.map { builtInRetentionStart(of: key, $0, pressure) } ?? 0)
             guard due > partition.logStartOffset else { return nil }
             let spared = firstPendingRetry(in: key).map {
                 max($0, partition.retentionStart(RetentionLimit(ownRetention(ofTopic: number), at: time, state)))
@@ -36,6 +40,20 @@ extension Broker {
             let start = state.deletableEnd(of: key, before: min(due, spared ?? .max))
             return start > partition.logStartOffset ? .records(.expire(key, before: start)) : nil
         }
+    }
+
+    /// First offset that `limit` keeps. Imported records that a group has not read stay for as long as Kafka could have
+    /// kept the last of them: until a whole segment of later records is due, by `segment.bytes` or by `segment.ms`.
+    private func dueEnd(of key: PartitionKey, _ partition: PartitionState, _ limit: RetentionLimit) -> Int64 {
+        guard case .opened(let end, let time) = partition.importState, partition.logStartOffset < end else {
+            return partition.retentionStart(limit)
+        }
+        var laterBytes: Int64 = 0
+        let due = partition.retentionStart(limit) { group, _, _ in laterBytes += group.bytes(from: end, before: .max) }
+        let read = state.readEnd(of: key)
+        let isOverdue =
+            laterBytes >= limit.segmentBytes || time.saturatingAdding(limit.segmentMilliseconds) < limit.oldest
+        return read >= end || isOverdue ? due : min(due, read)
     }
 
     /// Settings of a topic without the retention that it takes from the defaults.
@@ -54,7 +72,7 @@ extension Broker {
             return RetentionOutlook()
         }
         let limit = RetentionLimit(settings, at: time, state)
-        var outlook = RetentionOutlook(dueEnd: partition.retentionStart(limit))
+        var outlook = RetentionOutlook(dueEnd: dueEnd(of: key, partition, limit))
         if !isOfRetries, let cutoff = topic(number: key.topic).flatMap({ builtInCutoff(of: $0, at: time) }) {
             outlook.dueEnd = max(outlook.dueEnd, end(ofRecordsBefore: cutoff, in: partition))
         }
@@ -64,7 +82,9 @@ extension Broker {
         if settings.retentionBytes >= 0 { near.bytes -= near.bytes / 4 }
         var newest = Int64.min
         outlook.nearEnd = partition.retentionStart(near) { group, stored, bytesAfter in
-            newest = max(newest, group.maxTimestamp, state.storageTimes.time(reaching: stored) ?? state.clock)
+            newest = max(
+                newest, group.maxTimestamp,
+                stored == 0 ? .min : state.storageTimes.time(reaching: stored) ?? state.clock)
             let isOld = near.isTooOld(group.maxTimestamp, through: stored)
             outlook.steps.append(
                 RetentionOutlook.Step(
@@ -73,6 +93,7 @@ extension Broker {
                         ? .milliseconds(min(max(newest.saturatingAdding(-max(limit.oldest, 0)), 0), lead)) : nil,
                     bytesLeft: bytesAfter >= near.bytes ? max(limit.bytes - bytesAfter, 0) : nil))
         }
+        if partition.logStartOffset < partition.importedEnd { outlook.nearEnd = dueEnd(of: key, partition, near) }
         return outlook
     }
 
@@ -104,6 +125,8 @@ private struct RetentionLimit {
     /// Log index of the last entry that was stored at least `retention.ms` ago; 0 if there is none.
     var lastIndex: UInt64 = 0
     var bytes = Int64.max
+    /// The topic's `segment.bytes` and `segment.ms`.
+    var segmentBytes: Int64 = 0, segmentMilliseconds: Int64 = 0
     /// Transactions of a stream; nil for a topic.
     var transactions: QueueTransactions?
 
@@ -115,6 +138,8 @@ private struct RetentionLimit {
             lastIndex = state.lastIndex(storedBy: oldest)
         }
         if settings.retentionBytes >= 0 { bytes = settings.retentionBytes }
+        segmentBytes = settings.segmentBytes
+        segmentMilliseconds = settings.segmentMilliseconds
     }
 
     func isTooOld(_ maxTimestamp: Int64, through index: UInt64) -> Bool {
@@ -152,13 +177,22 @@ extension PartitionState {
         _ limit: RetentionLimit, visit: (BatchGroup, UInt64, Int64) -> Void = { _, _, _ in }
     ) -> Int64 {
         var kept = byteCount - sharedByteCount - overlapByteCount + remoteByteCount
+        let importedEnd = importedEnd
+        func isDue(_ group: BatchGroup, stored: UInt64, bytesAfter: Int64) -> Bool {
+            let surplus = group.baseOffset < importedEnd ? limit.segmentBytes : 0
+            let allowed = limit.bytes.saturatingAdding(
+                limit.transactions?.overheadBytes(from: group.endOffset) ?? surplus)
+            // Messages in Kafka's format 0 have no timestamps.
+            let stored = group.endOffset <= importedEnd && group.maxTimestamp >= 0 ? 0 : stored
+            guard limit.isTooOld(group.maxTimestamp, through: stored) || bytesAfter >= allowed else { return false }
+            visit(group, stored, bytesAfter)
+            return true
+        }
         for segment in remoteSegments {
             kept -= Int64(segment.byteCount)
-            let allowed = limit.bytes.saturatingAdding(limit.transactions?.overheadBytes(from: segment.endOffset) ?? 0)
-            guard limit.isTooOld(segment.maxTimestamp, through: segment.storedIndex) || kept >= allowed else {
+            guard isDue(BatchGroup(segment), stored: segment.storedIndex, bytesAfter: kept) else {
                 return max(logStartOffset, segment.baseOffset)
             }
-            visit(BatchGroup(segment), segment.storedIndex, kept)
         }
         var start = endOffset
         var before = remoteSegments.last?.endOffset ?? .min
@@ -168,13 +202,11 @@ extension PartitionState {
             // Records that were copied to the end of the log keep their age: the time when they were first stored
             // counts.
             let stored = storedBefore.index(before: group.endOffset) ?? group.lastIndex
-            let allowed = limit.bytes.saturatingAdding(limit.transactions?.overheadBytes(from: group.endOffset) ?? 0)
-            guard limit.isTooOld(group.maxTimestamp, through: stored) || kept - byteCount >= allowed else {
+            guard isDue(group, stored: stored, bytesAfter: kept - byteCount) else {
                 start = group.baseOffset
                 return false
             }
             kept -= byteCount
-            visit(group, stored, kept)
             return true
         }
         return max(localStartOffset, min(start, lastStableOffset))

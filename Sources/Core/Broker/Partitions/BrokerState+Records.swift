@@ -27,6 +27,9 @@ extension BrokerState {
             return .done
         case .addRemoteSegment(let key, let segment, let generation):
             return add(segment, to: key, generation: generation)
+        case .checkpointImport(let checkpoints):
+            store(checkpoints)
+            return .done
         }
     }
 

@@ -6,6 +6,7 @@ extension PartitionState {
         producers.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
         snapshot.writer.write(generation, storedBefore, cleaning, hasEmptyBatches, committedEnd)
+        snapshot.writer.write(importState, since: .second)
         snapshot.list(remoteSegments)
         snapshot.writer.write(UInt8(moved.count))
         for run in moved {
@@ -31,6 +32,7 @@ extension PartitionState {
         cleaning = try reader.read()
         hasEmptyBatches = try reader.read()
         committedEnd = try reader.int64()
+        importState = try reader.read(since: .second, else: nil)
         try restoreRemoteSegments(from: &reader)
         let start = try restoreMoved(from: &reader)
         index = try PartitionIndex(from: &reader, end: endOffset)

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct PartitionState: Sendable {
     package internal(set) var logStartOffset: Int64 = 0
     /// Offset for the next record. It is also Kafka's high watermark, because only committed entries are applied.
@@ -28,6 +30,8 @@ package struct PartitionState: Sendable {
     package internal(set) var remoteSegments: [RemoteSegment] = []
     /// Size of the batches in `remoteSegments`, in bytes.
     package internal(set) var remoteByteCount: Int64 = 0
+    /// Nil unless the partition was imported.
+    package internal(set) var importState: ImportState?
     /// True if this partition is in `TopicDirectory.unsealed`, because part of its offset index may be in memory.
     var isInUnsealedList = false
 

@@ -14,6 +14,8 @@ package enum RecordCommand: Equatable, Sendable {
     /// Moves the oldest local records to a remote segment, which the leader has stored and read back. `generation` is
     /// the partition's from before the leader read the batches.
     case addRemoteSegment(PartitionKey, RemoteSegment, generation: UInt64)
+    /// Stores how far an import has verified its partitions.
+    case checkpointImport([ImportCheckpoint])
 }
 
 extension RecordCommand {
@@ -22,6 +24,7 @@ extension RecordCommand {
         case expireIDs = 70
         case expire = 77
         case addRemoteSegment = 139
+        case checkpointImport = 38
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -33,6 +36,7 @@ extension RecordCommand {
         case .expireIDs(let stamp): writer.command(Kind.expireIDs, stamp)
         case .addRemoteSegment(let key, let segment, let generation):
             writer.command(Kind.addRemoteSegment, key, segment, generation)
+        case .checkpointImport(let checkpoints): writer.command(Kind.checkpointImport, checkpoints)
         }
     }
 
@@ -43,6 +47,7 @@ extension RecordCommand {
         case .expireIDs: self = .expireIDs(try reader.read())
         case .addRemoteSegment:
             self = .addRemoteSegment(try reader.read(), try reader.read(), generation: try reader.read())
+        case .checkpointImport: self = .checkpointImport(try reader.read())
         }
     }
 }

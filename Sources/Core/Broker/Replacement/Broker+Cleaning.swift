@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Finds partitions that are due for compaction.
 extension Broker {
     /// Part of a partition's *active* records that a compaction includes. These are its newest records, which Kafka

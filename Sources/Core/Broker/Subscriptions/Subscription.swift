@@ -41,6 +41,8 @@ package struct Subscription: Equatable, Sendable {
 
         /// Offset below which all messages are settled. Kafka calls it the share-partition start offset.
         package var firstUnsettled: Int64 { attempts.ranges.first?.offsets.lowerBound ?? next }
+        /// Whether nothing was delivered or committed since the subscription was made or reset.
+        package var isUnused: Bool { next == committed && attempts.isEmpty && !isCommitNewer }
         /// Whether an unsettled message may come from a redrive, which has deleted its dead letter.
         var hasRedriven: Bool { attempts.ranges.first?.offsets.lowerBound ?? .max < redrivenEnd }
 

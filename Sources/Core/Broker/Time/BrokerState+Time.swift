@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A leader that has not seen a majority of the clocks agree uses the earliest plausible time. Its timestamps may be
 /// too early, and records, offsets and producers would expire too early. So timestamps are unconfirmed at first:
 ///

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// Maximum distances of a record's timestamp from the current time, in milliseconds (KIP-937).
 package struct TimestampLimits: Hashable, Sendable {
     /// `message.timestamp.before.max.ms`

@@ -121,7 +121,7 @@ extension TopicDirectory {
     ) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
         // A tool that replaces all settings knows nothing of an import, and must not end it.
-        let mark = topics[slot].overrides.filter { $0.name == ImportMark.settingName }
+        let mark = topics[slot].overrides.filter { [ImportMark.settingName, ImportMark.failureName].contains($0.name) }
         topics[slot].overrides = (replacesAll ? mark : topics[slot].overrides).applying(changes, replacesAll: false)
         let new = TopicSettings(topics[slot].overrides, defaults: defaults)
         if topics[slot].queue == nil {
@@ -144,12 +144,19 @@ extension TopicDirectory {
 
     func isImporting(_ topic: UInt32) -> Bool { slot(topic).map { topics[$0].settings.isImporting } ?? false }
 
-    /// Error if `changes` would begin an import into an existing topic. Its producers may have messages on their way.
+    /// Error if `changes` would begin an import into an existing topic, whose producers may have messages on their way,
+    /// or would let a running import forget its failure.
     func importRefusal(of changes: [ConfigChange], in topic: UInt32) -> BrokerError? {
-        guard let value = changes.first(where: { $0.name == ImportMark.settingName })?.value,
-            ImportMark(value)?.isFinished == false, !isImporting(topic)
-        else { return nil }
-        return .invalidConfig(name: ImportMark.settingName, value: value, expected: "'copying' only for a new topic")
+        let mark = changes.first { $0.name == ImportMark.settingName }
+        guard mark.map({ $0.value.flatMap(ImportMark.init)?.isFinished == false }) ?? isImporting(topic) else {
+            return nil
+        }
+        if !isImporting(topic) {
+            return .invalidConfig(
+                name: ImportMark.settingName, value: mark?.value ?? "", expected: "'copying' only for a new topic")
+        }
+        guard changes.contains(where: { $0.name == ImportMark.failureName && $0.value ?? "" == "" }) else { return nil }
+        return .invalidConfig(name: ImportMark.failureName, value: "", expected: "a reason, until the import ends")
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

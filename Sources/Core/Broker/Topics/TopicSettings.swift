@@ -46,7 +46,7 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var maximumCompactionLag = Int64.max
     /// `segment.ms`. In Kafka, a new segment begins after this time. Here all topics share the segments of one log, and
     /// the setting only delays compaction.
-    private var segmentMilliseconds: Int64 = 604_800_000
+    private(set) var segmentMilliseconds: Int64 = 604_800_000
     private(set) var segmentBytes: Int64 = 1 << 30
     package private(set) var deleteRetention: Int64 = 86_400_000
     /// `min.cleanable.dirty.ratio` in millionths, because the replicated state has no floating-point numbers.

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Estimated and real size of the last move out of old segments. It corrects the next estimates.
 ///

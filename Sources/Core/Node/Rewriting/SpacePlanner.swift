@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastLogStore
 
 /// Decides which old segments the leader empties. A *move* copies their live batches to the end of the log, so that the

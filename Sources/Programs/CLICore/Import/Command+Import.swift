@@ -5,22 +5,22 @@ import HoldfastNamePatterns
 
 extension Command {
     static let importKafka = Command(
-        "import kafka", "copy topics and consumer groups from Kafka, and keep every offset",
+        "import kafka", "copy topics and groups from Kafka, and keep every offset",
         flags: [
             Flag("from", "HOST:PORT,...", "bootstrap addresses of the source cluster"),
             Flag("topics", "REGEX", "topics to copy; the pattern must match the whole name", default: ".*"),
             Flag("exclude-topics", "REGEX", "topics to leave out"),
-            Flag("groups", "REGEX", "consumer groups to copy", default: ".*"),
-            Flag("exclude-groups", "REGEX", "consumer groups to leave out"),
-            Flag(switch: "dry-run", "print the plan, and change nothing"),
-            Flag(switch: "finish", "cut over: copy the rest, compare both sides, and open the topics for writing"),
+            Flag("groups", "REGEX", "consumer groups and share groups to copy", default: ".*"),
+            Flag("exclude-groups", "REGEX", "groups to leave out"),
+            Flag(switch: "dry-run", "print the plan, try the permissions, and change nothing"),
+            Flag(switch: "finish", "cut over: copy and verify the rest, and open the topics for writing"),
             Flag(switch: "abandon", "delete the selected topics whose import is unfinished; takes no --from"),
             Flag(switch: "accept-deletions", "go on if the source has deleted records before they were copied"),
             Flag(switch: "ignore-space", "start even if the records do not fit on the disks"), .yes, .json,
         ] + Flag.sourceAccess + Flag.cluster,
         details: """
-            The command prints a plan, and then copies until the cutover. It only reads from the source. If it is
-            interrupted, run it again. Until the cutover, clients can read the copies, but not write to them.
+            The command prints a plan, and then copies and verifies until the cutover. It only reads from the source.
+            If it is interrupted, run it again. Until the cutover, clients can read the copies, but not write to them.
 
             To cut over, stop the source's producers and consumers, and run the command with --finish and the same
             selection. It refuses while the source is in use, and opens either all selected topics or none.
@@ -36,8 +36,8 @@ extension Command {
         try arguments.allowOne(of: "from", "abandon")
         var settings = ImportSettings()
         settings.acceptsDeletions = arguments.has("accept-deletions")
-        settings.selectsTopic = try selection(of: "topics", arguments)
-        settings.selectsGroup = try selection(of: "groups", arguments)
+        settings.topics = try selection(of: "topics", arguments)
+        settings.groups = try selection(of: "groups", arguments)
         let source = arguments.has("abandon") ? nil : try ClusterSelection.source(arguments)
         let destination = try KafkaCluster(arguments).settings
         do {
@@ -54,9 +54,7 @@ extension Command {
         }
     }
 
-    private static func selection(of kind: String, _ arguments: Arguments) throws(CommandError)
-        -> (String) throws -> Bool
-    {
+    private static func selection(of kind: String, _ arguments: Arguments) throws(CommandError) -> NameSelection {
         func pattern(_ flag: String) throws(CommandError) -> NamePattern {
             let text = try arguments.text(flag)
             do { return try NamePattern(text) } catch {
@@ -65,7 +63,9 @@ extension Command {
         }
         let included = try pattern(kind)
         let excluded = arguments.has("exclude-" + kind) ? try pattern("exclude-" + kind) : nil
-        return { try included.matches($0) && excluded?.matches($0) != true }
+        return NameSelection(
+            pattern: try arguments.text(kind), includes: { try included.matches($0) },
+            excludes: { try excluded?.matches($0) == true })
     }
 }
 

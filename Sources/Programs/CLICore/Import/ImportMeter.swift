@@ -33,7 +33,11 @@ struct ImportMeter {
         guard let progress else { return "" }
         var parts = ["copied \(NumberText.bytes(progress.bytes)) at \(NumberText.bytes(bytesPerSecond))/s"]
         if let lag = progress.lag, lag > 0 { parts.append("lag \(NumberText.grouped(Int(lag)))") }
-        if progress.lag == 0, progress.delay == nil { parts.append("caught up; cut over with --finish") }
+        if progress.failures > 0 {
+            parts.append("\(NumberText.count(progress.failures, "error")) above")
+        } else if progress.delay == nil, progress.lag == 0 || progress.keepsUp {
+            parts.append((progress.lag == 0 ? "caught up" : "seconds behind") + "; cut over with --finish")
+        }
         if let seconds = secondsLeft, seconds > 0 {
             let minutes = seconds.converted(from: .seconds, to: .minutes)
             parts.append(minutes < 2 ? "\(seconds) s left" : "\(minutes) min left")
@@ -47,6 +51,7 @@ struct ImportMeter {
             "event": "progress", "topics": progress?.topics, "partitions": progress?.partitions,
             "records": progress?.records, "bytes": progress?.bytes, "bytesPerSecond": bytesPerSecond,
             "lag": progress?.lag, "secondsLeft": secondsLeft, "retrying": progress?.delay,
+            "failures": progress?.failures,
         ]
     }
 }

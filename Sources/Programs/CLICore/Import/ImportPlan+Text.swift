@@ -5,7 +5,7 @@ extension ImportPlan {
     /// Things of the source that the import leaves behind.
     private var omissions: [String] {
         var lines = ["users and their passwords, ACLs, quotas, and the settings of brokers and groups"]
-        if !shareGroups.isEmpty { lines.append("share groups: \(shareGroups.summary)") }
+        if !vendorTopics.isEmpty { lines.append("topics that the source writes for itself: \(vendorTopics.summary)") }
         if !unselectedGroups.isEmpty { lines.append("groups that are not selected: \(unselectedGroups.summary)") }
         let settings = Dictionary(grouping: topics.filter { !$0.skippedSettings.isEmpty }, by: \.skippedSettings)
         return lines
@@ -21,7 +21,8 @@ extension ImportPlan {
     var text: String {
         let rows = topics.map { topic in
             [
-                topic.name, "\(topic.partitions)", topic.bytes.map(NumberText.bytes) ?? "-",
+                topic.name, "\(topic.partitions)",
+                topic.bytes.map { (topic.isEstimate ? "about " : "") + NumberText.bytes($0) } ?? "-",
                 topic.isResumed ? "resumed" : "new",
             ]
         }
@@ -32,6 +33,7 @@ extension ImportPlan {
         if !finishedTopics.isEmpty { lines.append("already finished: \(finishedTopics.summary)") }
         lines.append("groups: " + (groups.isEmpty ? "none" : groups.summary.printable))
         lines.append("disk space: " + space)
+        if !changes.isEmpty { lines += ["change before the cutover:"] + changes.map { "  " + $0.printable } }
         return (lines + ["not copied:"] + omissions.map { "  " + $0.printable }).joined(separator: "\n")
     }
 
@@ -39,13 +41,13 @@ extension ImportPlan {
         let rows = topics.map { topic -> Document in
             [
                 "name": topic.name, "partitions": topic.partitions, "bytes": topic.bytes, "resumed": topic.isResumed,
-                "skippedSettings": topic.skippedSettings,
+                "estimated": topic.isEstimate, "skippedSettings": topic.skippedSettings,
             ]
         }
         return [
             "event": "plan", "source": sourceID, "topics": rows, "finishedTopics": finishedTopics, "groups": groups,
             "unselectedGroups": unselectedGroups, "shareGroups": shareGroups, "neededBytes": neededBytes,
-            "freeBytes": freeBytes, "fits": fits, "notCopied": omissions,
+            "freeBytes": freeBytes, "fits": fits, "notCopied": omissions, "changes": changes,
         ]
     }
 }

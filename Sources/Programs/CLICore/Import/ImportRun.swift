@@ -58,7 +58,7 @@ final class ImportRun {
 
     func copy(isDryRun: Bool, ignoresSpace: Bool) throws -> Int32 {
         do {
-            let plan = try printPlan(ignoresSpace: ignoresSpace)
+            let plan = try printPlan(isDryRun: isDryRun, ignoresSpace: ignoresSpace)
             if isDryRun || plan.topics.isEmpty { return importer.failures.isEmpty ? 0 : 1 }
             nextReport = network.now + Self.progressInterval
             try importer.follow()
@@ -77,16 +77,16 @@ final class ImportRun {
     func finish(ignoresSpace: Bool) throws -> Int32 {
         defer { Progress.show(nil) }
         do {
-            let plan = try printPlan(ignoresSpace: ignoresSpace)
+            try printPlan(isDryRun: false, ignoresSpace: ignoresSpace)
             nextReport = network.now + Self.progressInterval
-            let (topics, groups) = try importer.finish()
+            let outcome = try importer.finish()
             try printEvents()
-            let counts = "\(NumberText.count(topics, "topic")) and \(NumberText.count(groups, "group"))"
             try print(
-                plan.topics.isEmpty
-                    ? "the cutover was already complete"
-                    : "both sides are equal; \(counts) are ready, so start your clients against Holdfast",
-                ["event": "finished", "topics": topics, "groups": groups])
+                Self.verdict(outcome),
+                [
+                    "event": "finished", "topics": outcome.topics, "groups": outcome.groups,
+                    "topicsWithDeletedKeys": outcome.topicsWithDeletedKeys,
+                ])
             return 0
         } catch is Interrupted {
             throw CommandError.failed("interrupted; run the same command to go on")
@@ -117,15 +117,27 @@ final class ImportRun {
         try Output.printAll((printsJSON ? document.jsonValue.encoded : text) + "\n")
     }
 
-    private func printPlan(ignoresSpace: Bool) throws -> ImportPlan {
+    private static func verdict(_ outcome: ImportOutcome) -> String {
+        let groups = NumberText.count(outcome.groups, "group")
+        if outcome.topics == 0 {
+            return "the cutover was already complete" + (outcome.groups == 0 ? "" : "; brought \(groups) up to date")
+        }
+        let unequal = outcome.topicsWithDeletedKeys
+        return
+            (unequal.isEmpty ? "both sides are equal" : "keys that the source has deleted remain in \(unequal.summary)")
+            + "; \(NumberText.count(outcome.topics, "topic")) and \(groups) are ready, so start your clients against Holdfast"
+    }
+
+    @discardableResult
+    private func printPlan(isDryRun: Bool, ignoresSpace: Bool) throws -> ImportPlan {
         Progress.show("reading both clusters")
-        let plan = try importer.plan()
+        let plan = try importer.plan(isDryRun: isDryRun)
         Progress.show(nil)
         try print(plan.text, plan.document)
         try printEvents()
         if plan.topics.isEmpty, plan.finishedTopics.isEmpty, importer.failures.isEmpty {
             throw CommandError.failed(
-                "the source has no topic that matches and that this user may describe; separate names by '|'")
+                "the source has no topic that matches; separate names by '|'")
         }
         if plan.fits == false, !ignoresSpace {
             throw CommandError.failed(

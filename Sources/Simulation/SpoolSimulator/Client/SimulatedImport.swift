@@ -85,8 +85,8 @@ final class SimulatedImport {
         let engines = try networks.map { try ClientEngine(run.settings, network: $0) }
         var settings = ImportSettings()
         settings.prefix = Self.prefix
-        settings.selectsTopic = { Self.topics.contains($0) }
-        settings.selectsGroup = { Self.groups.contains($0) }
+        settings.topics = NameSelection(includes: { Self.topics.contains($0) })
+        settings.groups = NameSelection(includes: { Self.groups.contains($0) })
         settings.refreshInterval = .milliseconds(400)
         settings.quietTime = .milliseconds(200)
         let importer = Importer(settings, source: engines[0], destination: engines[1]) { isDone in

@@ -180,7 +180,9 @@ extension KafkaSession {
             }
             // Offsets that the client may not see cost time, too.
             if part.topics == nil { scans.charge(committed.count * Steps.item) }
-            return offsets(part, committed, unstable: unstable)
+            var group = offsets(part, committed, unstable: unstable)
+            if !request.showsCopies { group.hideCopies() }
+            return group
         } response: { parts in
             OffsetFetchResponse.with { $0.groups = parts.joiningParts { $0.join($1) } }
         } failure: {
@@ -272,6 +274,15 @@ extension OffsetFetchResponse.Partition {
 }
 
 extension OffsetFetchResponse.Group {
+    fileprivate mutating func hideCopies() {
+        for topic in topics.indices {
+            for index in topics[topic].partitions.indices
+            where topics[topic].partitions[index].committedLeaderEpoch == ImportExtensions.copiedEpoch {
+                topics[topic].partitions[index].committedLeaderEpoch = -1
+            }
+        }
+    }
+
     /// Adds the next part of this group. Returns false if `part` belongs to another group.
     fileprivate mutating func join(_ part: Self) -> Bool {
         guard part.groupId == groupId else { return false }

@@ -142,7 +142,7 @@ final class OffsetsPublisher {
         var writer = ByteWriter()
         writer.int16(3)
         writer.int64(offset.offset)
-        writer.int32(offset.leaderEpoch)
+        writer.int32(max(offset.leaderEpoch, -1))
         writer.kafkaString(offset.metadata, flexible: false)
         writer.int64(offset.committedAt)
         return writer.finish()

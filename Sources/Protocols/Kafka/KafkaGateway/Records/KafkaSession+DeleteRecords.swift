@@ -76,6 +76,7 @@ private struct RecordDeletion {
         guard let topic, index >= 0, Int(index) < topic.partitions.count else {
             return .ready(.init(failing: index, .unknownTopicOrPartition))
         }
+        if let checkpoint = requested.checkpoint { return step(storing: checkpoint, in: index, of: topic) }
         // As in Kafka, records of a topic that is only compacted cannot be deleted. A topic that is being imported is
         // exempt, so that its log start can follow the source cluster's.
         if topic.settings.compacts, !topic.settings.deletesOldRecords, !topic.settings.isImporting {
@@ -90,6 +91,22 @@ private struct RecordDeletion {
             return .ready(.init(partitionIndex: index, lowWatermark: state.logStartOffset))
         }
         commands.append(.records(.delete(PartitionKey(topic: topic.number, partition: UInt32(index)), before: target)))
+        return .proposed(index, command: commands.count - 1)
+    }
+
+    /// Lets up to 512 checkpoints share a command.
+    private mutating func step(storing given: DeleteRecordsRequest.Checkpoint, in index: Int32, of topic: Topic) -> Step
+    {
+        guard TopicID(given.topicId) == topic.id else { return .ready(.init(failing: index, .unknownTopicId)) }
+        let key = PartitionKey(topic: topic.number, partition: UInt32(index))
+        var checkpoints = [
+            ImportCheckpoint(key: key, verifiedEnd: max(given.offset, 0), sourceEpoch: given.leaderEpoch)
+        ]
+        if case .records(.checkpointImport(let earlier))? = commands.last, earlier.count < 512 {
+            commands.removeLast()
+            checkpoints = earlier + checkpoints
+        }
+        commands.append(.records(.checkpointImport(checkpoints)))
         return .proposed(index, command: commands.count - 1)
     }
 
@@ -111,6 +128,7 @@ private struct RecordDeletion {
     private static func result(_ index: Int32, _ outcome: CommandBatch.Outcome) -> DeleteRecordsResponse.Partition {
         switch outcome {
         case .applied(.recordsDeleted(let logStart)): .init(partitionIndex: index, lowWatermark: logStart)
+        case .applied(.done): .init(partitionIndex: index, lowWatermark: -1)
         case .applied(.refused(let error)): .init(failing: index, KafkaErrorCode(error))
         case .applied(let other): fatalError("unexpected result of deleteRecords: \(other)")
         case .notLeading: .init(failing: index, .notLeaderOrFollower)

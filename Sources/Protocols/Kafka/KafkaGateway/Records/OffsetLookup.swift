@@ -128,6 +128,11 @@ final class OffsetLookup {
             }
             let offset = state.localStartOffset - (requested.timestamp == -5 ? 1 : 0)
             return .result(.init(partitionIndex: index, offset: offset, leaderEpoch: epoch(at: offset, state)))
+        case ImportExtensions.checkpointTimestamp:
+            guard case .verified(let end, let epoch) = state.importState else {
+                return .result(.init(partitionIndex: index, offset: 0))
+            }
+            return .result(.init(partitionIndex: index, offset: end, leaderEpoch: epoch))
         case (-3)... where isBucketSilent && !state.remoteSegments.isEmpty:
             return .result(.init(partitionIndex: index, errorCode: .kafkaStorageError))
         case (-3)...: return .search(key, grant, reaching: requested.timestamp == -3 ? nil : requested.timestamp)

@@ -86,7 +86,7 @@ extension KafkaSession {
                         let grant = try check(.describe, shareGroup: query.groupId)
                         guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
                         var group = ShareGroupOffsets.with { $0.groupId = query.groupId }
-                        group.topics = offsets(query.topics ?? [], grant)
+                        group.topics = offsets(query.topics ?? [], grant, showsCopies: request.showsCopies)
                         return group
                     } catch {
                         return failed(query, error)
@@ -122,7 +122,9 @@ extension KafkaSession {
             })
     }
 
-    private func offsets(_ topics: [KafkaTopicIndexes], _ group: Grant) -> [NamedShareTopic<SharePartitionOffset>] {
+    private func offsets(_ topics: [KafkaTopicIndexes], _ group: Grant, showsCopies: Bool) -> [NamedShareTopic<
+        SharePartitionOffset
+    >] {
         topics.map { topic in
             let grant = permissions.grant(.describe, .topic, topic.name)
             let refusal = grant == nil ? permissions.denialOnTopic(.describe) : nil
@@ -134,10 +136,14 @@ extension KafkaSession {
                     else {
                         return .with(error: refusal) { $0.index = index }
                     }
+                    let isCopy =
+                        showsCopies
+                        && view.record(ofGroup: group.name)?.subscription(to: key.topic)?[key.partition].isUnused
+                            == true
                     return SharePartitionOffset.with {
                         $0.index = index
                         $0.startOffset = max(position.offset, state.logStartOffset)
-                        $0.leaderEpoch = gateway.leaderEpoch
+                        $0.leaderEpoch = isCopy ? ImportExtensions.copiedEpoch : gateway.leaderEpoch
                         $0.lag = position.lag(in: state)
                     }
                 })

@@ -15,6 +15,9 @@ package struct ApiVersionsRequest: KafkaRequestBody {
         self.clientSoftwareVersion = clientSoftwareVersion
     }
 
+    /// Azure Event Hubs closes the connection at version 4.
+    package var newestVersion: Int16 { 3 }
+
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&clientSoftwareName, from: 3)
         coder.field(&clientSoftwareVersion, from: 3)

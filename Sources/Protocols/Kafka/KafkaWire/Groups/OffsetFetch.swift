@@ -7,6 +7,8 @@ package struct OffsetFetchRequest: KafkaRequestBody {
     package var groups: [Group] = [Group()]
     /// Whether to return an error instead of an offset that an open transaction may still change (KIP-447).
     package var requireStable = false
+    /// Whether the response may have `ImportExtensions.copiedEpoch`. It is a tagged field that only Holdfast has.
+    package var showsCopies = false
 
     package init() {}
     package init(groups: [Group], requireStable: Bool = false) {
@@ -28,6 +30,7 @@ package struct OffsetFetchRequest: KafkaRequestBody {
         }
         coder.field(&groups, from: 8)
         coder.field(&requireStable, from: 7)
+        coder.field(&showsCopies, tag: ImportExtensions.tag, default: false)
     }
 
     package struct Group: KafkaStructure {

@@ -22,16 +22,35 @@ package struct DeleteRecordsRequest: KafkaRequestBody {
         package var partitionIndex: Int32 = 0
         /// First offset to keep; -1 deletes all committed records.
         package var offset: Int64 = 0
+        /// If set, nothing is deleted, and this is stored instead. It is a tagged field that only Holdfast has.
+        package var checkpoint: Checkpoint?
 
         package init() {}
-        package init(partitionIndex: Int32, offset: Int64) {
+        package init(partitionIndex: Int32, offset: Int64, checkpoint: Checkpoint? = nil) {
             self.partitionIndex = partitionIndex
             self.offset = offset
+            self.checkpoint = checkpoint
         }
 
         package mutating func fields(_ coder: inout some KafkaCoder) {
             coder.field(&partitionIndex)
             coder.field(&offset)
+            coder.field(&checkpoint, tag: ImportExtensions.tag)
+        }
+    }
+
+    /// Offset up to which an import has verified a partition, and the source's leader epoch there.
+    package struct Checkpoint: KafkaStructure {
+        package var topicId = KafkaUUID.zero
+        package var offset: Int64 = 0
+        package var leaderEpoch: Int32 = -1
+
+        package init() {}
+
+        package mutating func fields(_ coder: inout some KafkaCoder) {
+            coder.field(&topicId)
+            coder.field(&offset)
+            coder.field(&leaderEpoch)
         }
     }
 }

@@ -77,15 +77,12 @@ package struct ProduceRequest: KafkaRequestBody {
         package mutating func fields(_ coder: inout some KafkaCoder) {
             coder.field(&index)
             coder.field(&records)
-            coder.field(&placement, tag: Placement.tag)
+            coder.field(&placement, tag: ImportExtensions.tag)
         }
     }
 
     /// Place of imported batches in their partition.
     package struct Placement: KafkaStructure {
-        /// Kafka numbers its own tags from 0.
-        static let tag: UInt64 = 18_502
-
         /// End offset that the partition must have; with `isStart`, the offset at which it begins.
         package var offset: Int64 = 0
         /// Whether these are the first batches of the partition.

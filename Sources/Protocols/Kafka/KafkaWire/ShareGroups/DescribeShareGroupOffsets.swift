@@ -5,11 +5,15 @@ package struct DescribeShareGroupOffsetsRequest: KafkaRequestBody {
     package static let apiKey = ApiKey.describeShareGroupOffsets
 
     package var groups: [ShareOffsetsQuery] = []
+    /// Whether a partition without a delivery since the last reset gets `ImportExtensions.copiedEpoch`. It is a tagged
+    /// field that only Holdfast has.
+    package var showsCopies = false
 
     package init() {}
 
     package mutating func fields(_ coder: inout some KafkaCoder) {
         coder.field(&groups)
+        coder.field(&showsCopies, tag: ImportExtensions.tag, default: false)
     }
 }
 

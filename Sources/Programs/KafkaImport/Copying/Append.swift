@@ -15,29 +15,23 @@ struct Append {
     private var recordsEnd: Int64?
     private(set) var byteCount = 0
     private(set) var recordCount: Int64 = 0
-    /// Leader epoch and largest timestamp of the last batch that `offsets` covers.
-    private(set) var last: (epoch: Int32, timestamp: Int64)?
-    /// Timestamp before the first records that the source's compaction has removed; nil if it has removed none.
-    private(set) var compactedAt: Int64?
     /// Reason why the batch after `offsets` cannot be copied.
     private(set) var obstacle: String?
 
-    /// Takes batches from `result` until they have `maximumBytes`, or cover `RecordBatch.importedSpan` offsets.
-    init(_ result: FetchResponse.Partition, of partition: CopiedPartition, maximumBytes: Int) {
+    /// Takes batches from `fetched` until they have `maximumBytes`, or cover `RecordBatch.importedSpan` offsets.
+    init(_ fetched: FetchedRecords, of partition: CopiedPartition, maximumBytes: Int) {
         self.partition = partition
         generation = partition.generation
         isStart = partition.isEmpty
         offsets = partition.position..<partition.position
-        do {
-            try result.forEachBatch(from: partition.position) { add($0, $1, isHidden: $2, maximumBytes: maximumBytes) }
-        } catch {
-            obstacle = "the batch at offset \(offsets.upperBound) cannot be read: \(error)"
+        for batch in fetched.batches {
+            guard add(batch.bytes, batch.header, isHidden: batch.isHidden, maximumBytes: maximumBytes) else { break }
         }
         if offsets.isEmpty, offsets.lowerBound < partition.skipsTo {
             offsets = offsets.lowerBound..<min(partition.skipsTo, offsets.lowerBound + RecordBatch.importedSpan)
         }
         // The destination must begin at the same offset even if the source has deleted all records.
-        if isStart, offsets.isEmpty, result.highWatermark == offsets.upperBound, offsets.upperBound > 0 {
+        if isStart, offsets.isEmpty, partition.source?.end == offsets.upperBound, offsets.upperBound > 0 {
             offsets = offsets.upperBound - 1..<offsets.upperBound
         }
     }
@@ -67,12 +61,7 @@ struct Append {
                 + "\(maximumBytes)"
             return false
         }
-        let isThinned = header.baseOffset > offsets.upperBound || header.recordCount <= header.lastOffsetDelta
-        if isThinned, compactedAt == nil {
-            compactedAt = last?.timestamp ?? partition.lastTimestamp ?? 0
-        }
         offsets = offsets.lowerBound..<header.lastOffset + 1
-        last = (header.partitionLeaderEpoch, header.maxTimestamp)
         if isHidden { return true }
         RecordBatch.clearProducer(in: batch)
         batches.append(batch)
@@ -86,7 +75,12 @@ struct Append {
     func request() -> ProduceRequest.Partition {
         var writer = ByteWriter(capacity: byteCount + RecordBatchHeader.size)
         for batch in batches { writer.bytes(batch) }
-        if recordsEnd != offsets.upperBound { writer.bytes(RecordBatch.empty(before: offsets.upperBound)) }
+        if recordsEnd != offsets.upperBound {
+            let gap = RecordBatch.empty(before: offsets.upperBound)
+            // Without a timestamp, its age would count from the import, and it would hold up the retention.
+            RecordBatch.stamp(maxTimestamp: 0, in: gap)
+            writer.bytes(gap)
+        }
         return ProduceRequest.Partition(
             index: partition.key.partition, records: writer.finish(),
             placement: .init(offset: offsets.lowerBound, isStart: isStart))

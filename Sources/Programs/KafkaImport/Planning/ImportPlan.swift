@@ -5,8 +5,10 @@ package struct ImportPlan {
         package let partitions: Int
         /// Whether an earlier run has created the topic.
         package let isResumed: Bool
-        /// Size of one replica on the source's disks, in bytes; nil if unknown.
+        /// Size of one replica, with its records in tiered storage, in bytes; nil if unknown.
         package var bytes: Int64?
+        /// Whether `bytes` comes from samples.
+        package var isEstimate = false
         /// Settings that Holdfast does not support, as NAME=VALUE.
         package var skippedSettings: [String] = []
     }
@@ -19,7 +21,12 @@ package struct ImportPlan {
     package var groups: [String] = []
     /// Groups that have offsets in the topics, but are not selected.
     package var unselectedGroups: [String] = []
+    /// Those of `groups` that are share groups.
     package var shareGroups: [String] = []
+    /// Topics with which the source runs itself. They are left out.
+    package var vendorTopics: [String] = []
+    /// What the user must change, so that the applications go on.
+    package var changes: [String] = []
     /// Bytes that each node still has to store; nil if unknown.
     package var neededBytes: Int64?
     /// Free space on the fullest node, in bytes; nil if unknown.

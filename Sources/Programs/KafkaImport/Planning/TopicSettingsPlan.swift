@@ -9,26 +9,24 @@ struct TopicSettingsPlan {
     private static let essential: Set<ByteString> = [
         "cleanup.policy", "delete.retention.ms", "max.message.bytes", "message.timestamp.type", "min.compaction.lag.ms",
         "max.compaction.lag.ms", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms",
-        "retention.bytes", "retention.ms",
+        "retention.bytes", "retention.ms", "segment.bytes", "segment.ms",
     ]
-    /// Kafka's codes for the source of a value (KIP-226).
-    private static let setForTopic: Int8 = 1, builtIn: Int8 = 5
 
     private(set) var copied: [KafkaConfigSetting] = []
     /// Settings that are left out, as NAME=VALUE.
     private(set) var skipped: [String] = []
 
     /// `current` has each setting of the destination, with the value that it has without a change.
-    init(source: [DescribeConfigsResponse.Config], current: [ByteString: ByteString]) {
-        for config in source.sorted(by: { $0.name < $1.name }) where config.name != ImportMark.settingName {
-            guard let value = config.value, config.configSource != Self.builtIn || Self.essential.contains(config.name)
-            else { continue }
-            guard let other = current[config.name] else {
-                skipped.append("\(config.name)=\(value)")
+    init(source: SourceSettings, current: [ByteString: ByteString]) {
+        for (name, setting) in source.all.sorted(by: { $0.key < $1.key }) where !name.hasPrefix(ImportMark.settingName)
+        {
+            guard setting.origin != SourceSettings.builtIn || Self.essential.contains(name) else { continue }
+            guard let other = current[name] else {
+                skipped.append("\(name)=\(setting.value)")
                 continue
             }
-            if other != value || config.configSource == Self.setForTopic {
-                copied.append(KafkaConfigSetting(name: config.name, value: value))
+            if other != setting.value || setting.origin == SourceSettings.setForTopic {
+                copied.append(KafkaConfigSetting(name: name, value: setting.value))
             }
         }
     }

@@ -16,8 +16,6 @@ final class Copier {
     private static let requestBytes = 1 << 20
     /// Room for the fields of one append in a produce request, in bytes.
     static let overheadBytes = 200
-    /// Time within which Kafka's cleaner, which pauses for 15 s, does not both mark and remove a tombstone.
-    private static let cleanerPause = Duration.seconds(15)
     private static let idleWait = Duration.milliseconds(250)
 
     private let source: KafkaClient, destination: KafkaClient
@@ -35,10 +33,11 @@ final class Copier {
     private(set) var copiedRecords: Int64 = 0, copiedBytes: Int64 = 0
     /// Time of the last acknowledgement or lookup that has moved the end of a partition.
     private(set) var progressedAt = Instant.zero
-    /// Called with a reason for which a topic cannot be copied.
-    var onFailure: (CopiedTopic, String) -> Void = { _, _ in }
-    /// Called with records that the source has deleted before they were copied. Returns whether the topic goes on.
-    var acceptsDeletion: (CopiedTopic, String) -> Bool = { _, _ in false }
+    /// Called with a reason for which a partition cannot be copied.
+    var onFailure: (CopiedPartition, String) -> Void = { _, _ in }
+    var onDifference: (Difference, CopiedPartition) -> Void = { _, _ in }
+    /// Called with offsets that the source has deleted before they were copied. Returns whether the topic goes on.
+    var acceptsDeletion: (Range<Int64>, CopiedPartition) -> Bool = { _, _ in false }
 
     init(source: ClientEngine, destination: ClientEngine) {
         self.source = KafkaClient(source)
@@ -108,7 +107,6 @@ final class Copier {
                 partition.position = end
                 partition.copiedEnd = end
                 partition.isEmpty = end == 0
-                partition.lastEpoch = -1
                 partition.step = end == 0 ? .findStart : .fetch
             }
         }
@@ -143,23 +141,13 @@ final class Copier {
         partition.step = .fetch
         if partition.isEmpty {
             partition.position = start
-            partition.caughtUpAt = now
         } else if start > max(partition.position, partition.skipsTo) {
-            let loss =
-                "partition \(partition.key.partition): the source deleted the offsets \(partition.position) to "
-                + "\(start - 1) before they were copied"
-            guard acceptsDeletion(partition.topic, loss) else { return }
+            guard acceptsDeletion(partition.position..<start, partition) else { return }
             partition.skipsTo = start
-            partition.lastEpoch = -1
             partition.overruns = 0
         } else if partition.overruns >= 3 {
-            fail(partition, Self.truncation(before: partition.position))
+            onDifference(.truncated(before: partition.position), partition)
         }
-    }
-
-    private static func truncation(before offset: Int64) -> String {
-        "the source no longer has the records that were copied before offset \(offset); it may have lost them in an "
-            + "unclean leader election"
     }
 
     // MARK: Fetches
@@ -167,9 +155,11 @@ final class Copier {
     private func fetch(_ wanted: [CopiedPartition], from leader: Int32) {
         busyBrokers.insert(leader)
         // While nothing is known to be missing, the source collects records for larger appends.
-        let isBehind = wanted.contains { $0.position < $0.sourceRange?.end ?? .max }
+        let isBehind = wanted.contains { $0.position < $0.source?.stableEnd ?? .max }
+        let wait =
+            wanted.contains { $0.position < $0.source?.stableEnd ?? 0 } ? source.engine.slowFetchWait : Self.idleWait
         var request = FetchRequest(
-            maxWaitMs: Int32(Self.idleWait.wholeMilliseconds), minBytes: isBehind ? 1 : 256 << 10,
+            maxWaitMs: Int32(clamping: wait.wholeMilliseconds), minBytes: isBehind ? 1 : 256 << 10,
             maxBytes: Int32(Self.fetchBytes), isolationLevel: 1)
         // A fetch with a topic id fails if the topic was recreated. Kafka has ids since 2.8.
         let hasIDs = wanted.allSatisfy { $0.topic.sourceID != .zero }
@@ -177,10 +167,9 @@ final class Copier {
         for run in wanted.runs(by: \.key.topic) {
             let topic = run[0].topic
             let partitions = run.map { partition in
-                var row = FetchRequest.Partition(
+                let row = FetchRequest.Partition(
                     index: partition.key.partition, fetchOffset: max(partition.position, partition.skipsTo),
                     maxBytes: Int32(Self.partitionBytes))
-                row.lastFetchedEpoch = partition.lastEpoch
                 asked[.name(ByteString(topic.name), row.index)] = (partition, partition.generation)
                 asked[.id(topic.sourceID, row.index)] = (partition, partition.generation)
                 return row
@@ -188,12 +177,12 @@ final class Copier {
             request.append(
                 topic: ByteSlice(utf8: topic.name), id: hasIDs ? topic.sourceID : nil, partitions: partitions)
         }
-        source.attempt(request, at: leader, wait: Self.idleWait) {
+        source.attempt(request, at: leader, wait: wait) {
             [self] (result: Result<FetchResponse, HoldfastError>) in
             busyBrokers.remove(leader)
             do throws(HoldfastError) {
                 let response = try result.get()
-                try response.errorCode.check("fetching records")
+                try response.errorCode.checkReading("fetching records")
                 onFetched(response, asked)
                 let throttle = min(.milliseconds(max(response.throttleTimeMs, 0)), source.engine.operationTimeout)
                 for partition in wanted where throttle > .zero { partition.retryAt = now + throttle }
@@ -238,60 +227,29 @@ final class Copier {
 
     /// Advances the partition past the fetched batches, and returns their append; nil if there is nothing to append.
     private func take(_ result: FetchResponse.Partition, of partition: CopiedPartition, maximumBytes: Int) -> Append? {
-        if result.errorCode.isError {
-            let isOutOfRange = result.errorCode == .offsetOutOfRange
-            if isOutOfRange {
+        let fetched: FetchedRecords
+        do { fetched = try FetchedRecords(result, from: partition.position) } catch {
+            if error.kafkaCode == .offsetOutOfRange {
                 partition.step = .findStart
                 partition.overruns += 1
             }
-            let error = HoldfastError(
-                kafka: result.errorCode, "fetching records", isRetriable: isOutOfRange ? true : nil)
             retry(partition, after: error, from: source)
             return nil
         }
-        if let common = result.divergingEpoch?.endOffset, common >= 0 {
-            guard common < partition.position else {
-                partition.lastEpoch = -1
-                return nil
-            }
-            fail(partition, Self.truncation(before: partition.position))
-            return nil
-        }
         partition.overruns = 0
-        partition.sourceRange = (
-            min(max(result.logStartOffset, 0), partition.position), max(result.lastStableOffset, 0)
+        partition.source = (
+            min(max(result.logStartOffset, 0), partition.position), fetched.stableEnd, max(result.highWatermark, 0)
         )
-        let append = Append(result, of: partition, maximumBytes: maximumBytes)
-        if let time = append.compactedAt, mayHaveMissedTombstones(of: partition, after: time) {
-            let loss =
-                "the import has fallen behind by more than delete.retention.ms, and the source has compacted records "
-                + "before they were copied; if they were tombstones, the copy keeps deleted keys"
-            guard acceptsDeletion(partition.topic, loss) else { return nil }
-        }
-        if append.offsets.upperBound >= result.lastStableOffset { partition.caughtUpAt = now }
+        let append = Append(fetched, of: partition, maximumBytes: maximumBytes)
         if append.offsets.isEmpty {
-            if let obstacle = append.obstacle { fail(partition, obstacle) }
+            if let obstacle = append.obstacle { onFailure(partition, obstacle) }
             if partition.position == partition.copiedEnd { partition.recover() }
             return nil
         }
         partition.position = append.offsets.upperBound
         partition.isEmpty = false
-        partition.lastEpoch = max(append.last?.epoch ?? -1, -1)
-        partition.lastTimestamp = append.last?.timestamp ?? partition.lastTimestamp
         partition.turn = turns
         return append
-    }
-
-    /// Whether the source may have removed a tombstone whose key is already copied. `time` is the timestamp of the last
-    /// record before the removed ones. Like any consumer, the import must see a tombstone within `delete.retention.ms`.
-    private func mayHaveMissedTombstones(of partition: CopiedPartition, after time: Int64) -> Bool {
-        guard !partition.isEmpty, let kept = partition.topic.tombstoneMilliseconds,
-            case .copying(let since) = partition.topic.mark.state
-        else { return false }
-        if let seen = partition.caughtUpAt, now - seen < Self.cleanerPause || (now - seen).wholeMilliseconds <= kept {
-            return false
-        }
-        return source.engine.network.wallMilliseconds - max(time, since, 0) > kept
     }
 
     // MARK: Appends
@@ -348,7 +306,7 @@ final class Copier {
     private func retry(_ partition: CopiedPartition, after cause: HoldfastError, from client: KafkaClient) {
         guard partition.step != .stopped, isStarted else { return }
         let error = cause.prefixed(client === source ? "the source" : "Holdfast")
-        guard error.isRetriable else { return fail(partition, error.description) }
+        guard error.isRetriable else { return onFailure(partition, error.description) }
         partition.delay = error
         partition.retryAt = now + client.engine.backoff(after: partition.failures)
         partition.failures += 1
@@ -358,10 +316,6 @@ final class Copier {
             let delayed = partitions.filter { $0.delay != nil && client === source }
             client.refreshLeaders(of: delayed.map(\.key)) { _ in self.refreshing.remove(ObjectIdentifier(client)) }
         }
-    }
-
-    private func fail(_ partition: CopiedPartition, _ reason: String) {
-        onFailure(partition.topic, "partition \(partition.key.partition): \(reason)")
     }
 }
 

@@ -1,0 +1,186 @@
+import HoldfastBytes
+import HoldfastClient
+
+/// A group of the source, with its offsets in the imported topics.
+struct SourceGroup: Equatable {
+    let name: String
+    let isSelected: Bool
+    /// Such as "consumer", "share" (KIP-932) or "streams" (KIP-1071).
+    let protocolType: String
+    /// False if the source says that the group has no members.
+    let mayHaveMembers: Bool
+    var offsets: [TopicPartition: GroupOffset] = [:]
+    /// Whether an open transaction is about to change one of its offsets (KIP-447).
+    var isUnstable = false
+
+    var isShared: Bool { protocolType == "share" }
+}
+
+extension GroupListing {
+    fileprivate var mayHaveMembers: Bool { !["Empty", "Dead"].contains(state) }
+}
+
+extension Importer {
+    /// Reads all groups of the source, with their offsets in the topics `names`.
+    /// - Parameter keys: partitions in which to look for unstable offsets. Kafka reports a group's first offset as
+    ///   unstable only if the request names the partition.
+    func readGroups(ofTopics names: Set<String>, stableIn keys: [TopicPartition]? = nil) throws -> [SourceGroup] {
+        var groups = try source.groups().map {
+            SourceGroup(
+                name: $0.name, isSelected: try settings.groups.contains($0.name), protocolType: $0.protocolType,
+                mayHaveMembers: $0.mayHaveMembers)
+        }
+        // The source may not list a group that the user has named.
+        groups += Set(try settings.groups.plainNames()).subtracting(groups.map(\.name)).sorted().map {
+            SourceGroup(name: $0, isSelected: true, protocolType: "", mayHaveMembers: false)
+        }
+        let results = try source.offsets(of: groups.map { ($0.name, $0.isShared) }, stableIn: keys)
+        for (position, result) in results.enumerated() {
+            do throws(HoldfastError) {
+                let found = try result.get()
+                groups[position].offsets = found.offsets.filter { names.contains($0.key.topic) }
+                groups[position].isUnstable = found.unstable.contains { names.contains($0.topic) }
+            } catch {
+                guard groups[position].isSelected else { continue }
+                if error.isRetriable { throw error }
+                fail("group '\(groups[position].name)': \(error)")
+            }
+        }
+        return groups
+    }
+
+    /// Kafka stores a share group's start offset before it passes the acknowledged records, so it is usually behind. The
+    /// lag says how many later records are finished, but not which. So they can be skipped only if they are all.
+    /// - Parameter ends: ends of the source's partitions, which must not have changed since the groups were read.
+    func skippingFinishedRecords(of groups: [SourceGroup], ends: [TopicPartition: Int64]) -> [SourceGroup] {
+        groups.map { original in
+            var group = original
+            var repeated: Int64 = 0
+            for (key, position) in original.offsets where position.lag >= 0 {
+                let end = max(ends[key] ?? 0, position.offset)
+                if position.lag == 0 {
+                    group.offsets[key]?.offset = end
+                } else {
+                    repeated += max(end - position.offset - position.lag, 0)
+                }
+            }
+            if repeated > 0 {
+                let text =
+                    "share group '\(group.name)' gets up to \(repeated) records again that it has finished in the source"
+                onEvent(.warning(text + "; to avoid that, let it work off its backlog before the cutover"))
+            }
+            return group
+        }
+    }
+
+    enum OffsetCopy {
+        /// An offset only moves forward, and not beyond the copied records.
+        case following
+        /// An offset gets the source's value.
+        case cutover
+        /// The topics are in use. Only a group that has not committed in them gets the source's values.
+        case afterCutover
+    }
+
+    /// Sets the offsets of the groups in the destination. Returns the number of groups that it has moved.
+    @discardableResult
+    func copyOffsets(of all: [SourceGroup], _ kind: OffsetCopy) throws -> Int {
+        let groups = all.filter { !$0.offsets.isEmpty }
+        if groups.isEmpty { return 0 }
+        let listings = Dictionary(try destination.groups().map { ($0.name, $0) }) { first, _ in first }
+        let names = groups.map { (name: settings.prefix + $0.name, isShared: $0.isShared) }
+        let stored = try destination.offsets(of: names, showsCopies: true)
+        var changes: [(group: ImportCluster.GroupName, offsets: [TopicPartition: GroupOffset])] = []
+        for (position, group) in groups.enumerated() {
+            if kind == .following, listings[names[position].name]?.mayHaveMembers == true { continue }
+            do throws(HoldfastError) {
+                let offsets = try self.changes(of: group, from: try stored[position].get(), kind)
+                // One request resets a share group in a whole topic.
+                let parts = group.isShared ? offsets.keys.sorted().runs(by: \.topic) : offsets.keys.sorted().parts
+                for part in parts {
+                    changes.append(
+                        (
+                            names[position],
+                            Dictionary(uniqueKeysWithValues: part.compactMap { key in offsets[key].map { (key, $0) } })
+                        ))
+                }
+            } catch {
+                if error.isRetriable { throw error }
+                fail("group '\(group.name)': \(error)")
+            }
+        }
+        for case (let change, let error?) in zip(changes, try destination.setOffsets(changes)) {
+            if error.isRetriable { throw error }
+            let name = sourceName(ofCopy: change.group.name) ?? ""
+            if !error.isAboutMembers {
+                fail("group '\(name)': \(error)")
+            } else if kind != .following {
+                fail("group '\(name)' has members in Holdfast, so its offsets cannot be set; stop them")
+            }
+        }
+        return Set(changes.map(\.group.name)).count
+    }
+
+    /// The offsets to set, by their partitions in the destination. Throws if only the user can decide.
+    private func changes(of group: SourceGroup, from stored: GroupOffsets, _ kind: OffsetCopy) throws(HoldfastError)
+        -> [TopicPartition: GroupOffset]
+    {
+        let isInUse = stored.offsets.keys.contains { key in
+            !stored.copied.contains(key) && sourceName(ofCopy: key.topic).flatMap { finishedTopics[$0] } != nil
+        }
+        var changes: [TopicPartition: GroupOffset] = [:]
+        for (key, var wanted) in group.offsets.sorted(by: { $0.key < $1.key }) {
+            let copyKey = settings.copyKey(of: key)
+            let old = stored.offsets[copyKey]
+            let isEqual = old?.offset == wanted.offset && old?.metadata == wanted.metadata
+            let partition = topics[key.topic]?.partitions.dropFirst(max(Int(key.partition), 0)).first
+            switch kind {
+            case .following:
+                guard let end = partition?.copiedEnd else { continue }
+                // A consumer that starts beyond the end would reset its position, and could skip records.
+                wanted.offset = min(wanted.offset, end)
+                if end == 0 || old?.offset ?? -1 >= wanted.offset { continue }
+            case .cutover:
+                guard !isEqual, let start = partition?.copiedStart else { continue }
+                // The consumers may have migrated early, or may only have tested the copy.
+                if let old, old.offset > max(wanted.offset, start), !stored.copied.contains(copyKey) {
+                    throw Self.conflict(in: key, here: old.offset, source: wanted.offset)
+                }
+            case .afterCutover:
+                if isEqual || isInUse && old?.offset ?? -1 >= wanted.offset { continue }
+                if isInUse { throw Self.conflict(in: key, here: old?.offset, source: wanted.offset) }
+            }
+            changes[copyKey] = wanted
+        }
+        return changes
+    }
+
+    private static func conflict(in key: TopicPartition, here: Int64?, source: Int64) -> HoldfastError {
+        let position = here.map { "has read \(key.name) up to \($0) in Holdfast" } ?? "has committed in Holdfast"
+        let other = here == nil ? "has read \(key.name)" : here ?? 0 > source ? "only" : "already"
+        return HoldfastError(
+            .refused,
+            "it \(position), but \(other) up to \(source) in the source. To keep Holdfast's offsets, add "
+                + "--exclude-groups; otherwise run 'holdfast group delete', and then this command again")
+    }
+
+    /// Warns of selected groups that have an offset in the destination but none in the source, which may have deleted
+    /// the offset after it was copied.
+    func warnOfExtraOffsets(beside groups: [SourceGroup]) throws {
+        let originals = Dictionary(groups.map { ($0.name, $0.offsets) }) { first, _ in first }
+        let copies = try destination.groups().filter {
+            try sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
+        }
+        let stored = try destination.offsets(of: copies.map { ($0.name, $0.protocolType == "share") })
+        for case (let copy, .success(let found)) in zip(copies, stored) {
+            let name = sourceName(ofCopy: copy.name) ?? ""
+            let extra = found.offsets.keys.sorted().filter { key in
+                guard let topic = sourceName(ofCopy: key.topic), topics[topic] != nil else { return false }
+                return originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
+            }
+            if extra.isEmpty { continue }
+            onEvent(
+                .warning("group '\(name)' has offsets only in Holdfast, and keeps them: \(extra.map(\.name).summary)"))
+        }
+    }
+}

@@ -1,0 +1,163 @@
+import HoldfastBytes
+import HoldfastClient
+import HoldfastKafkaWire
+import HoldfastRecords
+
+extension Importer {
+    /// Reads both sides, and says what would be copied. What cannot be copied is added to `failures`.
+    /// - Parameter isDryRun: also tries what a real run would find out only when it copies.
+    package func plan(isDryRun: Bool = false) throws -> ImportPlan {
+        let creations = try create(try survey().creations, validateOnly: true)
+        try checkFinishedTopics()
+        // The destination checks its level and all permissions of the import, as it does for a new topic.
+        let probe = [KafkaConfigSetting(name: ImportMark.failureName, value: "none")]
+        for (topic, result) in zip(
+            sortedTopics, try configure(sortedTopics.map { ($0.copy.name, probe) }, validateOnly: true))
+        where result.errorCode.isError {
+            fail(topic: topic.name, Self.refusal("to go on with it", result))
+        }
+        let resumed = sortedTopics.map {
+            PlannedTopic(name: $0.name, partitions: $0.partitions.count, settings: $0.settings, isResumed: true)
+        }
+        let new = creations.map {
+            PlannedTopic(name: $0.name, partitions: $0.partitions, settings: $0.source, skipped: $0.settings.skipped)
+        }
+        var planned = (resumed + new).sorted { $0.name < $1.name }
+        let disks = Result { try source.disks() }
+        if case .failure(let error) = disks, !(error is HoldfastError) { throw error }
+        let sizes = disks.value?.topicBytes ?? [:]
+        try checkVisibility(storedTopics: sizes.keys.sorted())
+        let groups = try readGroups(ofTopics: Set(planned.map(\.name))).filter { !$0.offsets.isEmpty }
+        if isDryRun { try rehearse(planned, groups.filter(\.isSelected)) }
+        planned.removeAll { failedTopics.contains($0.name) }
+
+        var plan = ImportPlan(sourceID: source.engine.clusterID ?? "", finishedTopics: finishedTopics.keys.sorted())
+        plan.topics = planned.map {
+            .init(name: $0.name, partitions: $0.partitions, isResumed: $0.isResumed, skippedSettings: $0.skipped)
+        }
+        plan.groups = groups.filter(\.isSelected).map(\.name)
+        plan.shareGroups = groups.filter { $0.isSelected && $0.isShared }.map(\.name)
+        plan.unselectedGroups = groups.filter { !$0.isSelected }.map(\.name)
+        plan.vendorTopics = vendorTopics.sorted()
+        plan.changes = try changes(planned, groups.filter(\.isSelected))
+        do {
+            try addSizes(to: &plan, planned, reported: sizes)
+        } catch let error as HoldfastError {
+            plan.sizeProblem = error.description
+        }
+        return plan
+    }
+
+    /// What the user must change, so that the applications go on.
+    private func changes(_ planned: [PlannedTopic], _ groups: [SourceGroup]) throws -> [String] {
+        var changes: [String] = []
+        if case let streams = groups.filter({ $0.protocolType == "streams" }).map(\.name), !streams.isEmpty {
+            changes.append(
+                "set group.protocol=classic in the Kafka Streams applications \(streams.summary); Holdfast does not "
+                    + "support group.protocol=streams")
+        }
+        let limit = planned.isEmpty ? .max : try maximumAppendBytes()
+        if case let large = planned.filter({ $0.settings.maximumMessageBytes > limit }).map(\.name), !large.isEmpty {
+            changes.append(
+                "keep batches below \(limit) bytes in \(large.summary), whose max.message.bytes allows more; "
+                    + "max-request-bytes raises this limit up to 32 MiB")
+        }
+        return changes
+    }
+
+    // MARK: Visibility
+
+    /// Fails if the source may be hiding topics or groups of the selection from this user.
+    /// - Parameter storedTopics: topics from DescribeLogDirs, which needs `Describe` on the cluster, and hides nothing.
+    private func checkVisibility(storedTopics: [String]) throws {
+        let visible = try source.topics()
+        let probes = try settings.topics.probes()
+        let named = try (settings.topics.plainNames() + storedTopics.filter { !$0.hasPrefix("__") })
+            .filter { try visible[$0] == nil && isWanted($0) }
+        let refused = try source.refusedTopics(among: Set(named + probes.map(\.name)).sorted())
+        for name in named where refused.contains(name) {
+            fail(topic: name, "the source does not let this user describe it; allow that, or use --exclude-topics")
+        }
+        for probe in probes where refused.contains(probe.name) { failAsHidden("topics", probe.prefix) }
+
+        let groupProbes = try settings.groups.probes()
+        if source.engine.clusterID?.split(separator: ".").contains("servicebus") == true, !groupProbes.isEmpty {
+            fail("Azure Event Hubs lists no group whose consumers have stopped; name each one, as in --groups 'a|b'")
+        }
+        // With `Describe` on the cluster, all groups are listed.
+        guard storedTopics.isEmpty else { return }
+        let hidden = try source.refusedGroups(among: groupProbes.map(\.name))
+        for probe in groupProbes where hidden.contains(probe.name) { failAsHidden("groups", probe.prefix) }
+    }
+
+    private func failAsHidden(_ kind: String, _ prefix: String) {
+        let which = prefix.isEmpty ? kind : "\(kind) that begin with '\(prefix)'"
+        fail(
+            "the source does not let this user describe all \(which), so some may be hidden. Allow Describe on them, or "
+                + "name each one, as in --\(kind) 'a|b'")
+    }
+
+    // MARK: Rehearsal
+
+    /// Tries the permissions that copying needs, with requests that change nothing.
+    private func rehearse(_ planned: [PlannedTopic], _ groups: [SourceGroup]) throws {
+        let keys = planned.flatMap(\.keys)
+        let starts = try source.offsets(of: keys, at: OffsetLookup.earliest)
+        let ends = try source.offsets(of: keys, at: OffsetLookup.latest)
+        let firsts = planned.compactMap(\.keys.first)
+        let fetches = try source.retry(firsts) { keys in
+            let places = keys.map { ($0, (offset: ends[$0] ?? 0, maximumBytes: 1)) }
+            return try source.fetch(Dictionary(uniqueKeysWithValues: places), maximumBytes: 1, wait: .zero)
+        }
+        for key in firsts {
+            if let error = fetches[key]?.error { fail(topic: key.topic, error.description) }
+        }
+        let copiedEnds = try destination.offsets(of: partitions.map(\.copyKey), at: OffsetLookup.latest)
+        for partition in partitions {
+            guard let copied = copiedEnds[partition.copyKey], copied > 0 else { continue }
+            if let start = starts[partition.key], start > copied {
+                _ = acceptsDeletion(of: copied..<start, in: partition)
+            }
+            if ends[partition.key] ?? .max < copied {
+                fail(partition, Difference.truncated(before: copied).description)
+            }
+        }
+        for (name, error) in try destination.refusals(ofCommitsBy: groups, prefix: settings.prefix) {
+            fail("group '\(name)': \(error)")
+        }
+    }
+}
+
+/// A topic of the plan, which may not exist in the destination yet.
+struct PlannedTopic {
+    let name: String
+    let partitions: Int
+    let settings: SourceSettings
+    var skipped: [String] = []
+    var isResumed = false
+
+    var keys: [TopicPartition] { (0..<Int32(clamping: partitions)).map { TopicPartition(topic: name, partition: $0) } }
+}
+
+extension ImportCluster {
+    /// Returns those of the topics that the user may not describe. Kafka checks that before it looks for a topic.
+    fileprivate func refusedTopics(among names: [String]) throws -> Set<String> {
+        let requests = names.parts.map { part -> (KafkaClient.Target, any KafkaRequestBody) in
+            (
+                .controller,
+                MetadataRequest(topics: part.map { .init(name: ByteString($0)) }, allowAutoTopicCreation: false)
+            )
+        }
+        let responses = try callEach("describing topics", requests) { (_: MetadataResponse) in }
+        let refused = try responses.flatMap { try $0.get().topics }.filter { $0.errorCode == .topicAuthorizationFailed }
+        return Set(refused.compactMap { $0.name?.isPossibleTopic == true ? $0.name?.description : nil })
+    }
+
+    /// Returns those of the groups that the user may not describe. Any broker says so, not only the coordinator.
+    fileprivate func refusedGroups(among names: [String]) throws -> [String] {
+        let requests = names.map { (KafkaClient.Target.controller, DescribeGroupsRequest(groups: [ByteString($0)])) }
+        let responses = try callEach("describing groups", requests) { (_: DescribeGroupsResponse) in }
+        return try zip(names, responses).filter { try $1.get().groups.first?.errorCode == .groupAuthorizationFailed }
+            .map(\.0)
+    }
+}
