@@ -110,7 +110,7 @@ enum Layers {
         ]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
             "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
-            "KafkaImport", "Digests", "COpenSSL",
+            "KafkaImport", "Digests", "COpenSSL", "Compression",
         ]),
         "KafkaImport": ["Bytes", "Records", "Compression", "KafkaWire", "HoldfastClient"],
         "CLICore": codecs.union([

@@ -182,6 +182,7 @@ struct CommandCodingTests {
         .access(.setSealedKey(user: "s", secret: ByteSlice([5]), version: 7)),
         .access(.endSession(user: "é", expiry: 9)), .offsets(.evict(owner: .anonymous, before: 1, in: .all)),
         .groups(.begin(group: "é", starts: [GroupStart(key: PartitionKey(queue: 1), offset: 2, partitionCount: 3)])),
+        .records(.checkpointImport([ImportCheckpoint(key: PartitionKey(queue: 1), verifiedEnd: 2, sourceEpoch: 3)])),
         .accounts(.set(user: "é", tags: ["t"], salt: ByteSlice([1]), hash: .init(.sha512, bytes: ByteSlice([2])))),
         .accounts(.delete(user: "u")), .accounts(.completeCredentials(user: "u", [.pending(salt: ByteSlice([1]))])),
         .accounts(.setPermission(VirtualHostPermission(user: "u", host: "/", configure: "c", write: "w", read: ""))),

@@ -65,6 +65,7 @@ struct CommandPermissionTests {
         add(.groups(.lock(group: "g", client: "c", taken: [a, b], released: [])), [member] + reading)
         let starts = [a, b].map { GroupStart(key: $0, offset: 0, partitionCount: 1) }
         add(.groups(.begin(group: "g", starts: starts)), [member] + reading)
+        add(.records(.checkpointImport([])), [Permission(.clusterAction, .cluster, AclResource.clusterName)])
         add(.subscriptions(start), [member, reading[0]])
         add(.subscriptions(.delete(group: "g", topics: [a.topic, b.topic])), [deleter] + reading)
         add(.access(.add([])), [Permission(.alter, .cluster)])

@@ -62,7 +62,41 @@ extension Importer {
                 "keep batches below \(limit) bytes in \(large.summary), whose max.message.bytes allows more; "
                     + "max-request-bytes raises this limit up to 32 MiB")
         }
+        if case let expired = try topicsWithExpiredRecords(planned), !expired.isEmpty {
+            changes.append(
+                "raise retention.ms in the source if you need the records of \(expired.summary) that are older than that; "
+                    + "after the cutover, Holdfast keeps only those that a copied group has yet to read")
+        }
         return changes
+    }
+
+    /// Kafka keeps expired records until their whole segment has expired.
+    private func topicsWithExpiredRecords(_ planned: [PlannedTopic]) throws -> [String] {
+        let now = source.engine.network.wallMilliseconds
+        var cutoffs: [TopicPartition: Int64] = [:]
+        for topic in planned {
+            guard let age = topic.settings.retentionMilliseconds, age < now else { continue }
+            for key in topic.keys { cutoffs[key] = now - age }
+        }
+        let keys = cutoffs.keys.sorted()
+        // The result is only advice, so a partition that is offline must not delay the plan.
+        func lookUp(_ timestamp: (TopicPartition) -> Int64) throws -> [TopicPartition: Int64] {
+            try source.askLeadersOnce("looking up an offset", about: keys) { keys in
+                ListOffsetsRequest(
+                    replicaId: -1,
+                    topics: keys.topics { .init(partitionIndex: $0.partition, timestamp: timestamp($0)) },
+                    timeoutMs: source.engine.brokerTimeout)
+            } read: { (response: ListOffsetsResponse) in
+                response.topics.results { _, found in
+                    found.errorCode.isError ? nil : found.offset
+                } index: {
+                    $0.partitionIndex
+                }
+            }.compactMapValues { $0.value ?? nil }
+        }
+        let (oldest, unexpired) = (try lookUp { _ in 0 }, try lookUp { cutoffs[$0] ?? 0 })
+        return keys.filter { oldest[$0] ?? -1 >= 0 && unexpired[$0] ?? oldest[$0] != oldest[$0] }.runs(by: \.topic).map(
+            \.[0].topic)
     }
 
     // MARK: Visibility

@@ -39,6 +39,11 @@ package struct SourceSettings {
 
     var isCompacted: Bool { all["cleanup.policy"]?.value.split(separator: ",").contains("compact") == true }
     var removesTombstones: Bool { isCompacted && all["delete.retention.ms"]?.value != Self.unlimited }
+    /// Nil if the source deletes no records by their age.
+    var retentionMilliseconds: Int64? {
+        all["cleanup.policy"]?.value.split(separator: ",").contains("delete") == true
+            ? Self.limit(all["retention.ms"]?.value).flatMap { Int64($0) } : nil
+    }
     var maximumMessageBytes: Int { all["max.message.bytes"].flatMap { Int($0.value) } ?? 0 }
 
     /// Whether records may be in object storage, where DescribeLogDirs does not count them.

@@ -265,10 +265,19 @@ package final class ClientRun: BlockingClient {
         if let violation = history.violation(logs) { simulation.fail("client: \(violation)") }
     }
 
+    func read(_ key: TopicPartition) throws -> [ClientHistory.Stored] { try records(of: key).map(\.stored) }
+
     /// Returns the committed records of a partition, without the help of the client's fetcher.
-    func read(_ key: TopicPartition) throws -> [ClientHistory.Stored] {
-        var log = [ClientHistory.Stored]()
-        var offset = Int64(0)
+    func records(of key: TopicPartition) throws -> [Record] {
+        var log = [Record]()
+        let lookup = ListOffsetsRequest(
+            replicaId: -1,
+            topics: [
+                .init(name: ByteString(key.topic), partitions: [.init(partitionIndex: key.partition, timestamp: -2)])
+            ])
+        var offset = try ask(.leader(key), lookup) { (response: ListOffsetsResponse) in
+            response.topics.flatMap(\.partitions).map(\.errorCode)
+        }.topics[0].partitions[0].offset
         while true {
             var request = FetchRequest(maxWaitMs: 0, minBytes: 0, isolationLevel: 1)
             let wanted = FetchRequest.Partition(index: key.partition, fetchOffset: offset, maxBytes: 1 << 20)
@@ -278,7 +287,7 @@ package final class ClientRun: BlockingClient {
             }
             let stored = try StoredBatches(found.partitions[0], from: offset)
             guard let end = stored.end else { return log }
-            log += try stored.chunks.flatMap { try $0.records() }.map(\.stored)
+            log += try stored.chunks.flatMap { try $0.records() }.filter { $0.offset >= offset }
             offset = end
         }
     }

@@ -5,8 +5,10 @@ import HoldfastKafkaWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
 
-/// Imports the topics and groups of a `ClientRun` into the same cluster, under other names. So each fault hits both
-/// the source and the destination. The importer is killed at random, too.
+/// An import beside a `ClientRun`. The importer is killed at random. Its source is one of two:
+///
+/// - The topics and groups of the run, which get other names in the same cluster. So each fault hits both sides.
+/// - A `SimulatedKafka`, which deletes, compacts and elects uncleanly. Each topic must end equal, or fail for a reason.
 final class SimulatedImport {
     private struct Killed: Error {}
 
@@ -17,30 +19,67 @@ final class SimulatedImport {
     private static let patience: UInt64 = 120_000_000
 
     private unowned let run: ClientRun
+    private let kafka: SimulatedKafka?
+    /// Failures of the last importer.
+    private var failures: [String] = []
 
-    init(_ run: ClientRun) { self.run = run }
+    init(_ run: ClientRun) {
+        self.run = run
+        kafka = run.random.chance(perMille: 500) ? SimulatedKafka(run.simulation, seed: run.random.next()) : nil
+    }
+
+    /// Whether the last importer was refused because an upgrade of the cluster is unfinished.
+    private var isLevelTooLow: Bool { failures.contains { $0.contains("needs cluster level") } }
 
     /// Follows the source until the time `end`, in microseconds.
     func follow(until end: UInt64) throws {
+        kafka?.work()
         while run.simulation.now < end {
             let death = min(run.simulation.now + run.random.between(200_000...8_000_000), end)
             do {
-                try withImporter(until: death) { try $0.follow() }
-                throw HoldfastError(.refused, "the import ends before its cutover")
+                try withImporter(of: kafka?.topics.map(\.name.description), until: death) { try $0.follow() }
+                if failures.isEmpty { throw HoldfastError(.refused, "the import ends before its cutover") }
             } catch is Killed {
                 run.simulation.logEvent("importer", "is killed", "")
+            }
+            // The source goes on without an importer, so compaction and retention can overtake it.
+            let resumeAt = min(run.simulation.now + run.random.pick([1_000, 1_000, 3_000_000]), end)
+            try run.wait("the pause does not end") { run.simulation.now >= resumeAt }
+        }
+        kafka?.isBusy = false
+    }
+
+    /// Cuts over after the applications have ended, and checks the result.
+    func finish() throws {
+        guard let kafka else { return try cutOver(nil) ? compareOwnTopics() : () }
+        for topic in kafka.topics {
+            let name = topic.name.description
+            let isOpened = try cutOver([name])
+            if isLevelTooLow { return }
+            let copy = try run.records(of: TopicPartition(topic: Self.prefix + name, partition: 0))
+            run.simulation.logEvent("importer", isOpened ? "opens" : "refuses", "\(name) \(failures)")
+            if isOpened, !topic.partition.isEqual(to: copy, topic.habits) {
+                throw HoldfastError(.refused, "the importer has opened \(name), which differs from its source")
+            }
+            let isOvertaken = topic.habits.deletesRecords && failures.contains { $0.contains("deleted the offsets") }
+            if !isOpened, !isOvertaken, !topic.partition.mayDiffer(from: copy) {
+                throw HoldfastError(.refused, "the importer refuses \(name) without a reason: \(failures)")
             }
         }
     }
 
-    /// Cuts over after the applications have ended, and checks that both sides have the same records and offsets.
-    func finish() throws {
+    /// Returns whether the topics were opened.
+    private func cutOver(_ names: [String]?) throws -> Bool {
         let deadline = run.simulation.now + Self.patience
         while true {
             do {
-                try withImporter(until: .max) { _ = try $0.finish() }
-                break
+                try withImporter(of: names, until: .max) {
+                    _ = try $0.plan()
+                    _ = try $0.finish()
+                }
+                return true
             } catch  where error is ImportError || (error as? HoldfastError)?.isRetriable == true {
+                if !failures.isEmpty { return false }
                 // The members and transactions of killed applications are left until they time out.
                 run.simulation.logEvent("importer", "is refused", "\(error)")
                 guard run.simulation.now < deadline, run.simulation.violation == nil else { throw error }
@@ -48,6 +87,9 @@ final class SimulatedImport {
                 try run.wait("the pause does not end") { run.simulation.now >= resumeAt }
             }
         }
+    }
+
+    private func compareOwnTopics() throws {
         for topic in Self.topics {
             for partition in 0..<Int32(ClientRun.partitions) {
                 let original = try run.read(TopicPartition(topic: topic, partition: partition))
@@ -75,26 +117,36 @@ final class SimulatedImport {
     }
 
     /// Runs one process of the importer. Its waits throw `Killed` from the time `death` on.
-    private func withImporter(until death: UInt64, _ body: (Importer) throws -> Void) throws {
+    /// - Parameter names: topics of `kafka`; nil for those of the run.
+    private func withImporter(of names: [String]?, until death: UInt64, _ body: (Importer) throws -> Void) throws {
         let run = run
+        failures = []
         let networks = (0..<2).map { _ in SimulatedClientNetwork(run.simulation, seed: run.random.next()) }
         for network in networks {
             network.shouldBreak = { [unowned run] in run.happens(.brokenConnection) }
             network.dial = { [unowned run, dial = network.dial] in LaggingSocket(dial($0, $1), run) }
         }
-        let engines = try networks.map { try ClientEngine(run.settings, network: $0) }
+        var source = run.settings
+        if let kafka {
+            source.bootstrap = [SimulatedKafka.address]
+            networks[0].dial = { _, _ in kafka.connect() }
+        }
+        let engines = try zip([source, run.settings], networks).map { try ClientEngine($0, network: $1) }
         var settings = ImportSettings()
         settings.prefix = Self.prefix
-        settings.topics = NameSelection(includes: { Self.topics.contains($0) })
+        settings.topics = NameSelection(includes: { (names ?? Self.topics).contains($0) })
         settings.groups = NameSelection(includes: { Self.groups.contains($0) })
         settings.refreshInterval = .milliseconds(400)
         settings.quietTime = .milliseconds(200)
+        settings.maximumKeys = run.random.pick([4, 1_000])
         let importer = Importer(settings, source: engines[0], destination: engines[1]) { isDone in
             try run.wait("the importer waits for ever", with: engines) { isDone() || run.simulation.now >= death }
             if run.simulation.now >= death { throw Killed() }
-        } onEvent: { event in
+        } onEvent: { [self] event in
             run.simulation.logEvent("importer", "reports", "\(event)")
-            if case .failure(let reason) = event { run.simulation.fail("importer: \(reason)") }
+            guard case .failure(let reason) = event else { return }
+            failures.append(reason)
+            if kafka == nil, !isLevelTooLow { run.simulation.fail("importer: \(reason)") }
         }
         defer {
             for network in networks { network.close(isSilent: run.happens(.silentEnd)) }
