@@ -55,7 +55,7 @@ def filled(cluster, *names, count=10, **options):
 def far_topic(cluster, name, **config):
     """Creates a topic that begins at `FAR`, with gaps in and between its batches. Returns its offsets."""
     client = admin(cluster)
-    create(client, name, config=RUNNING_MARK | config)
+    create(client, name, config=RUNNING_MARK | {"retention.ms": "-1"} | config)
     port, end, offsets = cluster.leader().kafka_port, FAR, []
     for number in range(7):
         base = end + (5, 0, 2_000_000_000)[number % 3]
@@ -155,7 +155,7 @@ def test_each_obstacle_fails_its_topic_and_no_other(new_cluster):
         "deleted": "partition 0: the source deleted the offsets 10 to 14 before they were copied",
         "recreated": "the source has deleted and recreated it",
         "gone": "the source has deleted it",
-        "taken": "Holdfast already has a topic of this name",
+        "taken": "Holdfast already has a topic or a queue of this name",
     }
     with Import(source, destination) as run:
         run.await_progress(lambda report: report["topics"] == 1 and report["lag"] == 0)
@@ -201,8 +201,12 @@ def test_the_source_decides_what_a_compacted_topic_keeps(new_cluster):
         return not {0, 10} & set(offsets_of(source, "buries"))
 
     wait_until(has_removed_the_tombstone, SECONDS, "a compaction")
-    assert "topic 'buries': the import has fallen behind" in run_import(source, destination, "--finish", code=1).text
-    run_import(source, destination, "--finish", "--topics", "keeps")
+    failure = "topic 'buries': partition 0: the source has deleted 1 of the copied keys"
+    assert failure in run_import(source, destination, "--finish", code=1).text
+    configure(client, "buries", cleanup_policy="delete", delete_retention_ms="86400000")
+    assert failure in run_import(source, destination, "--finish", code=1).text
+    (result,) = run_import(source, destination, "--finish", "--accept-deletions").of_kind("finished")
+    assert result["topicsWithDeletedKeys"] == ["buries"]
     assert offsets_of(destination, "keeps") == list(range(5, 30))
 
 
@@ -255,9 +259,9 @@ def test_a_source_that_has_replaced_copied_records_is_noticed(pair, scratch):
     (scratch / "old").rename(node.data)
     node.start()
     source.wait_ready(SECONDS)
-    assert "no longer has the records that were copied" in run_import(source, destination, code=1).text
+    assert "no longer has the records that were copied" in run_import(source, destination, "--dry-run", code=1).text
     send(producer(source), "orders", 10, size=5)
-    assert "has other records at offset 10" in run_import(source, destination, "--finish", code=1).text
+    assert "has other records at offset 1" in run_import(source, destination, "--finish", code=1).text
 
 
 def test_both_sides_take_tls_and_sasl_and_the_source_only_read_permissions(new_cluster, certificates, scratch):
