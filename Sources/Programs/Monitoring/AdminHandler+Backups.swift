@@ -47,17 +47,20 @@ extension AdminHandler {
     }
 
     var importNotices: [Alarm] {
-        guard case let count = broker.importingTopicCount, count > 0 else { return [] }
+        guard case let (count, failed) = broker.importingTopicCount, count > 0 else { return [] }
+        let differing = failed == 0 ? "" : " The verification has failed for \(failed); see holdfast.import.failure."
         let topics = count == 1 ? "1 topic is" : "\(count) topics are"
         return [
             Alarm(
-                code: .importUnfinished, text: "\(topics) being imported, and read-only until the cutover.",
+                code: .importUnfinished, text: "\(topics) being imported, and read-only until the cutover." + differing,
                 advice: "Keep 'holdfast import kafka' running, and then run it with --finish or --abandon.")
         ]
     }
 
     func addBackupMetrics(to page: inout MetricsPage) {
-        page.gauge("holdfast_topics_importing", "topics that are being imported", broker.importingTopicCount)
+        let imports = broker.importingTopicCount
+        page.gauge("holdfast_topics_importing", "topics that are being imported", imports.all)
+        page.gauge("holdfast_topics_import_failed", "topics being imported that differ from their source", imports.failed)
         let isContinuous = replica.continuousBackup != nil
         page.gauge(
             "holdfast_backup_age_seconds",

@@ -5,6 +5,7 @@ import time
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
+from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.imitated_kafka import ImitatedKafka, Log
 from holdfast_cluster.testing.importing import SECONDS, Import, committed, contents, producer, run_import
 
@@ -87,6 +88,7 @@ def test_an_unclean_election_fails_the_topic_for_good(destination, is_running):
         if not is_running:
             replace_records()
         assert "has other records at offset 10" in run_import(source, destination, "--finish", code=1).text
+        assert metric(destination.leader(), "holdfast_topics_import_failed") == 1
         source.logs["events"] = filled(30)
         for flags in (["--dry-run"], ["--finish", "--accept-deletions"]):
             assert "--abandon --topics events" in run_import(source, destination, *flags, code=1).text

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastRecords
 
 /// Lookups of topics. A `Topic` shares memory with the broker: release it before `apply`, to avoid a copy-on-write.
 ///
@@ -91,10 +92,11 @@ extension Broker {
         let all = directory.topics
         return all.indices.count { !all[$0].settings.isHidden && isCounted(all[$0].settings.minimumInsyncReplicas) }
     }
-    /// Number of topics that accept only imported records.
-    package var importingTopicCount: Int {
+    /// Number of topics that accept only imported records, and of those among them that differ from their source.
+    package var importingTopicCount: (all: Int, failed: Int) {
         let all = directory.topics
-        return all.indices.count { all[$0].settings.isImporting }
+        let slots = all.indices.filter { all[$0].settings.isImporting }
+        return (slots.count, slots.count { all[$0].overrides.contains { $0.name == ImportMark.failureName } })
     }
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
