@@ -192,7 +192,7 @@ final class FakeCluster {
         let names = request.topics.map { $0.compactMap(\.name?.description) } ?? topics.keys.sorted()
         let (node, told) = staleLeader ?? (leader, epoch)
         return MetadataResponse.with {
-            $0.brokers = Self.nodes.filter { !unlisted.contains($0) }.map {
+            $0.brokers = Self.nodes.filter { !unlisted.contains($0) || now < staleTopics.until }.map {
                 .init(nodeId: $0, host: "node\($0)", port: 9092)
             }
             $0.clusterId = ByteString(id)

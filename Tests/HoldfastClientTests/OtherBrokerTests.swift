@@ -16,6 +16,7 @@ import Testing
             guard isOneDead else { return }
             (cluster.down, cluster.staleTopics) = ([3], (cluster.topics, .zero + .seconds(10)))
             cluster.topics["__consumer_offsets"]?[2].leader = 1
+            cluster.unlisted = [3]
         }
         for _ in 0..<3 { expect(try await harness.client.admin.listGroups().map(\.name), ["g0", "g1", "g2"]) }
     }

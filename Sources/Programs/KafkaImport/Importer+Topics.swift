@@ -207,8 +207,11 @@ extension Importer {
 
     static func refusal(_ action: String, _ result: some KafkaResult) -> String {
         let error = HoldfastError(kafka: result.errorCode, "Holdfast refuses \(action)", result.errorMessage)
-        let isCluster = result.errorCode == .clusterAuthorizationFailed
-        return error.description + (isCluster ? "; an import needs the permission cluster-action on the cluster" : "")
+        return switch result.errorCode {
+        case .clusterAuthorizationFailed: "\(error); an import needs the permission cluster-action on the cluster"
+        case .topicAuthorizationFailed: "\(error); an import needs all permissions on the topic"
+        default: error.description
+        }
     }
 
     func perform(_ work: TopicWork) throws {

@@ -47,7 +47,7 @@ extension AdminHandler {
     }
 
     var importNotices: [Alarm] {
-        guard case let (count, failed) = broker.importingTopicCount, count > 0 else { return [] }
+        guard case (let count, let failed) = broker.importingTopicCount, count > 0 else { return [] }
         let differing = failed == 0 ? "" : " The verification has failed for \(failed); see holdfast.import.failure."
         let topics = count == 1 ? "1 topic is" : "\(count) topics are"
         return [
@@ -60,7 +60,8 @@ extension AdminHandler {
     func addBackupMetrics(to page: inout MetricsPage) {
         let imports = broker.importingTopicCount
         page.gauge("holdfast_topics_importing", "topics that are being imported", imports.all)
-        page.gauge("holdfast_topics_import_failed", "topics being imported that differ from their source", imports.failed)
+        page.gauge(
+            "holdfast_topics_import_failed", "topics being imported that differ from their source", imports.failed)
         let isContinuous = replica.continuousBackup != nil
         page.gauge(
             "holdfast_backup_age_seconds",

@@ -90,14 +90,19 @@ struct ImportedRecordsTests {
     @Test mutating func onlyTheImportWritesAndDeletesUntilItsEnd() throws {
         #expect(refusal(batch(at: 0), at: .start(0)) == nil)
         try leader.apply()
-        let limit = ConfigChange(name: "retention.bytes", value: "0")
-        try leader.run(.topics(.configure(topic: key.topic, changes: [limit], replacesAll: true)))
+        let limits = [
+            ConfigChange(name: "retention.bytes", value: "0"), ConfigChange(name: "segment.bytes", value: "14"),
+        ]
+        try leader.run(.topics(.configure(topic: key.topic, changes: limits, replacesAll: true)))
         #expect(leader.admit(batch(at: 0), key) == .rejected(.topicIsImporting))
         #expect(leader.broker.retention(ofTopic: key.topic, at: nil).isEmpty)
         let add = TransactionCommand.add(name: "t", producer: .init(id: 0, epoch: 0), partitions: [key], group: nil)
         #expect(try leader.run(.transactions(add)) == .refused(.topicIsImporting))
 
         #expect(try configure(nil) == .done)
+        _ = leader.admit(batch(at: 0), key)
+        leader.seal()
+        try leader.apply()
         #expect(!leader.broker.retention(ofTopic: key.topic, at: nil).isEmpty)
         #expect(refusal(batch(at: 2), at: .after(2)) == .topicIsNotImporting)
         #expect(try configure(mark.text) != .done)

@@ -68,7 +68,7 @@ def test_a_share_group_gets_its_backlog(pair):
         assert member.acknowledge((0, 6, [ACCEPT])) == 0
         member.heartbeat(-1)
     run_import(source, destination, "--finish")
-    command(source, "group", "reset", "workers", "jobs", "--to", "9", "--yes")
+    command(source, "group", "reset-offsets", "workers", "--topic", "jobs", "--to", "9", "--yes")
     assert run_import(source, destination, "--finish").of_kind("finished")[0]["groups"] == 1
     with ShareConsumer({"bootstrap.servers": destination.bootstrap, "group.id": "workers"}) as consumer:
         consumer.subscribe(["jobs"])
@@ -118,7 +118,7 @@ def test_an_open_transaction_counts_as_lag(pair):
 def test_the_plan_names_a_queue_of_the_same_name(pair):
     source, destination = pair
     fill(source, "orders")
-    tool(destination, "queue", "declare", "orders")
+    command(destination, "queue", "declare", "orders")
     assert "a queue of this name" in run_import(source, destination, "--dry-run", code=1).text
 
 
@@ -167,7 +167,7 @@ def test_a_dry_run_fails_for_each_missing_permission(new_cluster, certificates, 
     assert "describe all groups, so some may be hidden" in refusal("--topics", "orders")
     assert "topic 'secret': the source does not let this user describe it" in refusal("--topics", "orders|secret")
     named = ("--topics", "orders", "--groups", "billing")
-    assert "'delete' on topic 'orders'" in refusal(*named)
+    assert "an import needs all permissions on the topic" in refusal(*named)
     grant(destination, "delete", "--topic", "*")
     assert "group 'billing': the source: " in refusal(*named)
     grant(source, "describe", "--group", "billing")

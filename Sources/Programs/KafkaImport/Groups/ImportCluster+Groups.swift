@@ -8,6 +8,9 @@ struct GroupOffset: Equatable {
     var metadata: ByteString = ""
     /// Number of the records that a share group of the source has not finished; -1 if unknown (KIP-1226).
     var lag: Int64 = -1
+    /// Whether the source has no start offset for a partition of a share group. Kafka stores none before the first
+    /// acknowledgement there, so any record may be waiting, and `offset` is 0.
+    var isUnknown = false
 }
 
 /// The positions of one group on one side.
@@ -91,9 +94,9 @@ extension ImportCluster {
         for topic in group.topics {
             for partition in topic.partitions {
                 try partition.errorCode.checkReading("reading its start offsets")
-                found.add(
-                    .init(offset: partition.startOffset, lag: partition.lag), epoch: partition.leaderEpoch, topic.name,
-                    partition.index)
+                let offset = GroupOffset(
+                    offset: max(partition.startOffset, 0), lag: partition.lag, isUnknown: partition.startOffset < 0)
+                found.add(offset, epoch: partition.leaderEpoch, topic.name, partition.index)
             }
         }
         return found

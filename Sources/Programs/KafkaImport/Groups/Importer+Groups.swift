@@ -12,6 +12,8 @@ struct SourceGroup: Equatable {
     var offsets: [TopicPartition: GroupOffset] = [:]
     /// Whether an open transaction is about to change one of its offsets (KIP-447).
     var isUnstable = false
+    /// What the user must know if these offsets are copied.
+    var warnings: [String] = []
 
     var isShared: Bool { protocolType == "share" }
 }
@@ -56,18 +58,22 @@ extension Importer {
         groups.map { original in
             var group = original
             var repeated: Int64 = 0
-            for (key, position) in original.offsets where position.lag >= 0 {
+            var unknown: [TopicPartition] = []
+            for (key, position) in original.offsets {
                 let end = max(ends[key] ?? 0, position.offset)
-                if position.lag == 0 {
-                    group.offsets[key]?.offset = end
-                } else {
-                    repeated += max(end - position.offset - position.lag, 0)
-                }
+                if position.isUnknown, end > 0 { unknown.append(key) }
+                if position.lag == 0 { group.offsets[key]?.offset = end }
+                if position.lag > 0 { repeated += max(end - position.offset - position.lag, 0) }
             }
             if repeated > 0 {
-                let text =
-                    "share group '\(group.name)' gets up to \(repeated) records again that it has finished in the source"
-                onEvent(.warning(text + "; to avoid that, let it work off its backlog before the cutover"))
+                group.warnings.append(
+                    "gets up to \(repeated) records again that it has finished in the source; to avoid that, let it "
+                        + "work off its backlog before the cutover")
+            }
+            if !unknown.isEmpty {
+                group.warnings.append(
+                    "has no start offset in \(unknown.sorted().map(\.name).summary), and gets all records there; "
+                        + "'holdfast group reset-offsets' skips them")
             }
             return group
         }
@@ -95,6 +101,9 @@ extension Importer {
             if kind == .following, listings[names[position].name]?.mayHaveMembers == true { continue }
             do throws(HoldfastError) {
                 let offsets = try self.changes(of: group, from: try stored[position].get(), kind)
+                for text in group.warnings where kind == .cutover || !offsets.isEmpty {
+                    onEvent(.warning("share group '\(group.name)' \(text)"))
+                }
                 // One request resets a share group in a whole topic.
                 let parts = group.isShared ? offsets.keys.sorted().runs(by: \.topic) : offsets.keys.sorted().parts
                 for part in parts {
@@ -125,13 +134,14 @@ extension Importer {
     private func changes(of group: SourceGroup, from stored: GroupOffsets, _ kind: OffsetCopy) throws(HoldfastError)
         -> [TopicPartition: GroupOffset]
     {
-        let isInUse = stored.offsets.keys.contains { key in
-            !stored.copied.contains(key) && sourceName(ofCopy: key.topic).flatMap { finishedTopics[$0] } != nil
+        let isInUse = stored.offsets.contains { key, position in
+            !position.isUnknown && !stored.copied.contains(key)
+                && sourceName(ofCopy: key.topic).flatMap { finishedTopics[$0] } != nil
         }
         var changes: [TopicPartition: GroupOffset] = [:]
         for (key, var wanted) in group.offsets.sorted(by: { $0.key < $1.key }) {
             let copyKey = settings.copyKey(of: key)
-            let old = stored.offsets[copyKey]
+            let old = stored.offsets[copyKey].flatMap { $0.isUnknown ? nil : $0 }
             let isEqual = old?.offset == wanted.offset && old?.metadata == wanted.metadata
             let partition = topics[key.topic]?.partitions.dropFirst(max(Int(key.partition), 0)).first
             switch kind {
@@ -174,7 +184,7 @@ extension Importer {
         let stored = try destination.offsets(of: copies.map { ($0.name, $0.protocolType == "share") })
         for case (let copy, .success(let found)) in zip(copies, stored) {
             let name = sourceName(ofCopy: copy.name) ?? ""
-            let extra = found.offsets.keys.sorted().filter { key in
+            let extra = found.offsets.filter { !$0.value.isUnknown }.keys.sorted().filter { key in
                 guard let topic = sourceName(ofCopy: key.topic), topics[topic] != nil else { return false }
                 return originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
             }

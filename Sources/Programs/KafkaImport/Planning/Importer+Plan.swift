@@ -27,7 +27,9 @@ extension Importer {
         if case .failure(let error) = disks, !(error is HoldfastError) { throw error }
         let sizes = disks.value?.topicBytes ?? [:]
         try checkVisibility(storedTopics: sizes.keys.sorted())
-        let groups = try readGroups(ofTopics: Set(planned.map(\.name))).filter { !$0.offsets.isEmpty }
+        let groups = try readGroups(ofTopics: Set(planned.map(\.name) + finishedTopics.keys)).filter {
+            !$0.offsets.isEmpty
+        }
         if isDryRun { try rehearse(planned, groups.filter(\.isSelected)) }
         planned.removeAll { failedTopics.contains($0.name) }
 
