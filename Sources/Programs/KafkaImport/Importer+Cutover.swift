@@ -59,8 +59,8 @@ extension Importer {
             finishedTopics[name] = nil
             fail(
                 topic: name,
-                "the source has got records since the cutover, which Holdfast lacks. If no client has written to the copy, "
-                    + "delete it with 'holdfast topic delete \(name)', and import it again")
+                "the source has got records since the cutover, which Holdfast lacks. If no client has written to the "
+                    + "copy, delete it with 'holdfast topic delete \(name)', and import it again")
         }
         return ends
     }

@@ -44,7 +44,8 @@ extension BrokerState {
         guard level.rules.remembersImports, old.isImporting, !directory.topics[slot].settings.isImporting else {
             return
         }
-        let (topic, time) = (directory.topics[slot].number, clock)
+        let topic = directory.topics[slot].number
+        let time = clock
         for partition in directory.topics[slot].partitions.indices {
             _ = directory.update(PartitionKey(topic: topic, partition: UInt32(partition))) {
                 $0.importState = .opened(end: $0.endOffset, time: time)

@@ -123,9 +123,9 @@ final class ImportRun {
             return "the cutover was already complete" + (outcome.groups == 0 ? "" : "; brought \(groups) up to date")
         }
         let unequal = outcome.topicsWithDeletedKeys
-        return
-            (unequal.isEmpty ? "both sides are equal" : "keys that the source has deleted remain in \(unequal.summary)")
-            + "; \(NumberText.count(outcome.topics, "topic")) and \(groups) are ready, so start your clients against Holdfast"
+        let state = unequal.isEmpty ? "both sides are equal" : "deleted keys remain in the copy of \(unequal.summary)"
+        let topics = NumberText.count(outcome.topics, "topic")
+        return "\(state); \(topics) and \(groups) are ready, so start your clients against Holdfast"
     }
 
     @discardableResult

@@ -47,8 +47,8 @@ package struct FetchedRecords {
 }
 
 extension KafkaErrorCode {
-    /// Like `check`, for a request that only reads. Like Kafka's consumer, it retries UNKNOWN_SERVER_ERROR, which is how
-    /// Kafka reports a failed read from tiered storage. After OFFSET_OUT_OF_RANGE, the `Copier` finds the cause.
+    /// Like `check`, for a request that only reads. Like Kafka's consumer, it retries UNKNOWN_SERVER_ERROR, which is
+    /// how Kafka reports a failed read from tiered storage. After OFFSET_OUT_OF_RANGE, the `Copier` finds the cause.
     func checkReading(_ subject: String) throws(HoldfastError) {
         guard isError else { return }
         let isTemporary = self == .unknownServerError || self == .offsetOutOfRange

@@ -74,7 +74,8 @@ package struct LegacyMessages {
         guard try reader.uint32() == Zlib.crc32(entry.dropFirst(formatPosition)), (0..<1 << 56).contains(offset) else {
             throw Damage(description: "a message in an old format has a wrong checksum or offset")
         }
-        let (format, attributes) = (try reader.int8(), try reader.uint8())
+        let format = try reader.int8()
+        let attributes = try reader.uint8()
         let timestamp = format == 0 ? -1 : try reader.int64()
         let record = Record(offset: offset, timestamp: timestamp, key: try field(), value: try field(), headers: [])
         try reader.requireEnd()

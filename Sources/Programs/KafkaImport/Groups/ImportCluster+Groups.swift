@@ -107,7 +107,8 @@ extension ImportCluster {
     {
         let operation = "setting the offsets of a group"
         return try results(of: changes) { (change, done: @escaping Completion<Void>) in
-            let (name, offsets) = (ByteString(change.group.name), change.offsets)
+            let name = ByteString(change.group.name)
+            let offsets = change.offsets
             if change.group.isShared {
                 let request = AlterShareGroupOffsetsRequest.with {
                     $0.groupId = name

@@ -51,8 +51,8 @@ extension Importer {
         return groups
     }
 
-    /// Kafka stores a share group's start offset before it passes the acknowledged records, so it is usually behind. The
-    /// lag says how many later records are finished, but not which. So they can be skipped only if they are all.
+    /// Kafka stores a share group's start offset before it passes the acknowledged records, so it is usually behind.
+    /// The lag says how many later records are finished, but not which. They can be skipped only if all are finished.
     /// - Parameter ends: ends of the source's partitions, which must not have changed since the groups were read.
     func skippingFinishedRecords(of groups: [SourceGroup], ends: [TopicPartition: Int64]) -> [SourceGroup] {
         groups.map { original in

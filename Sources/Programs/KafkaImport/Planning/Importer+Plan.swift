@@ -66,8 +66,8 @@ extension Importer {
         }
         if case let expired = try topicsWithExpiredRecords(planned), !expired.isEmpty {
             changes.append(
-                "raise retention.ms in the source if you need the records of \(expired.summary) that are older than that; "
-                    + "after the cutover, Holdfast keeps only those that a copied group has yet to read")
+                "raise retention.ms in the source if you need the records of \(expired.summary) that are older "
+                    + "than that; after the cutover, Holdfast keeps only those that a copied group has yet to read")
         }
         return changes
     }
@@ -96,7 +96,8 @@ extension Importer {
                 }
             }.compactMapValues { $0.value ?? nil }
         }
-        let (oldest, unexpired) = (try lookUp { _ in 0 }, try lookUp { cutoffs[$0] ?? 0 })
+        let oldest = try lookUp { _ in 0 }
+        let unexpired = try lookUp { cutoffs[$0] ?? 0 }
         return keys.filter { oldest[$0] ?? -1 >= 0 && unexpired[$0] ?? oldest[$0] != oldest[$0] }.runs(by: \.topic).map(
             \.[0].topic)
     }
@@ -129,8 +130,8 @@ extension Importer {
     private func failAsHidden(_ kind: String, _ prefix: String) {
         let which = prefix.isEmpty ? kind : "\(kind) that begin with '\(prefix)'"
         fail(
-            "the source does not let this user describe all \(which), so some may be hidden. Allow Describe on them, or "
-                + "name each one, as in --\(kind) 'a|b'")
+            "the source does not let this user describe all \(which), so some may be hidden. Allow Describe on them, "
+                + "or name each one, as in --\(kind) 'a|b'")
     }
 
     // MARK: Rehearsal

@@ -30,7 +30,7 @@ package struct SourceSettings {
         change("segment.bytes") { Self.limit($0).flatMap { Int64($0) }.map { "\(Int32(clamping: $0))" } }
         change("retention.ms") { Self.limit($0) ?? "-1" }
         change("retention.bytes") { Self.limit($0) ?? "-1" }
-        // Up to Kafka 3.5, one setting limits both directions. In 3.6 to 3.9, it applies where the new one is unlimited.
+        // Up to Kafka 3.5, one setting limits both directions. Up to 3.9, it applies if the new one is unlimited.
         let difference = all.removeValue(forKey: "message.timestamp.difference.max.ms")?.value
         for name in ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"] as [ByteString] {
             change(name) { Self.limit($0 == Self.unlimited ? nil : $0) ?? Self.limit(difference) ?? Self.unlimited }

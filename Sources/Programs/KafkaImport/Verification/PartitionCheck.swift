@@ -130,7 +130,10 @@ package struct PartitionCheck {
 
     /// Forgets all results, because the source's log no longer contains `anchor`.
     package mutating func onDiverged() {
-        (verifiedEnd, trustedEnd, provenEnd, anchor) = (0, 0, .max, (0, -1))
+        verifiedEnd = 0
+        trustedEnd = 0
+        provenEnd = .max
+        anchor = (0, -1)
         keys.reset()
         rescanAt = 0
     }

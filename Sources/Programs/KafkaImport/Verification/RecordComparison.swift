@@ -136,7 +136,8 @@ struct RecordComparison {
 extension FetchedRecords.Batch {
     /// The import changes only the producer and the leader epoch of a batch.
     fileprivate func hasSameRecords(as other: Self) -> Bool {
-        let (one, two) = (header, other.header)
+        let one = header
+        let two = other.header
         return (one.baseOffset, one.lastOffset, one.recordCount) == (two.baseOffset, two.lastOffset, two.recordCount)
             && (one.baseTimestamp, one.maxTimestamp) == (two.baseTimestamp, two.maxTimestamp)
             && (one.codec, one.usesLogAppendTime) == (two.codec, two.usesLogAppendTime)

@@ -148,7 +148,8 @@ package struct ModelPartition {
 
     /// Each transaction has its own producer, whose id is the offset of the marker.
     private static func encode(_ batch: Batch) throws -> ByteSlice {
-        let (base, end) = (batch.offsets.lowerBound, batch.offsets.upperBound)
+        let base = batch.offsets.lowerBound
+        let end = batch.offsets.upperBound
         var builder = RecordBatchBuilder()
         switch batch.kind {
         case .plain: break

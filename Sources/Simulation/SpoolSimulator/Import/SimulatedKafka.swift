@@ -3,7 +3,7 @@ import HoldfastKafkaWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
 
-/// One broker of Apache Kafka, as far as an import needs it. Each topic has one `ModelPartition`, and there are no groups.
+/// One broker of Apache Kafka, as far as an import needs it. It has no groups, and one partition in each topic.
 final class SimulatedKafka {
     struct Topic {
         let name: ByteString
