@@ -23,7 +23,7 @@ package struct Router: Sendable {
 
     /// Maximum number of routing keys in `topicMatches`, the cache for topic exchanges.
     private static let maximumKeys = 10_000
-    /// Maximum number of destinations in `topicMatches`, over all routing keys.
+    /// Maximum number of destinations in `topicMatches` and `hashedBindings` together.
     private static let maximumDestinations = 250_000
 
     private struct CacheKey: Hashable {
@@ -35,8 +35,9 @@ package struct Router: Sendable {
     package var deleting: Set<QueueID> = []
     private let maximumSteps: Int
     private var topicMatches: [CacheKey: [Binding.Destination]] = [:]
+    private var hashedBindings: [BindingIndex.Endpoint: HashedBindings] = [:]
     private var cachedDestinations = 0
-    /// Value of `RoutingTable.changedAt` when `topicMatches` was filled. A new value clears that cache.
+    /// Value of `RoutingTable.changedAt` when the caches were filled. A new value clears them.
     private var changedAt: UInt64 = 0
 
     /// Creates a router that spends at most `maximumSteps` on one message.
@@ -44,6 +45,7 @@ package struct Router: Sendable {
 
     private mutating func clearCache() {
         topicMatches = [:]
+        hashedBindings = [:]
         cachedDestinations = 0
     }
 
@@ -124,13 +126,25 @@ package struct Router: Sendable {
             if let arguments = exchange.typeArguments, let name = arguments.hashed {
                 value = arguments.hashesHeader ? headers?.valueOfName[name] : properties?.hashable[name]
             }
-            table.bindings.find(hashOf: value ?? .void, from: source, deleting: deleting, &search)
-        case .modulusHash: table.bindings.find(modulusOf: keys, from: source, deleting: deleting, &search)
+            hashed(from: source, table, &search).find(hashOf: value ?? .void, &search)
+        case .modulusHash: hashed(from: source, table, &search).find(modulusOf: keys, &search)
         case .topic:
             for key in keys where !search.isOverBudget {
                 find(CacheKey(exchange: exchange.name, key: key), from: source, table, &search)
             }
         }
+    }
+
+    private mutating func hashed(
+        from source: BindingIndex.Endpoint, _ table: RoutingTable, _ search: inout BindingSearch
+    ) -> HashedBindings {
+        if let known = hashedBindings[source] { return known.without(deleting, &search) }
+        let bindings = HashedBindings(table.bindings, from: source, &search)
+        if search.isOverBudget { return bindings }
+        if hashedBindings.count >= Self.maximumKeys || cachedDestinations > Self.maximumDestinations { clearCache() }
+        hashedBindings[source] = bindings
+        cachedDestinations += bindings.count
+        return bindings.without(deleting, &search)
     }
 
     private mutating func find(

@@ -39,6 +39,18 @@ struct ConsistentHashTests {
         #expect(try zip(before, routes()).count { $0 == 1 ? $1 != 1 : $0 == $1 } == 1000)
     }
 
+    @Test func onlyTheFirstMessageVisitsTheBindings() throws {
+        let cluster = try AMQPCluster()
+        let client = try cluster.connect(declaring: "a")
+        try client.call(Self.declare())
+        for weight in 1...100 { try client.call(Self.bind("a", "\(weight)")) }
+        let table = cluster.gateway.hub.broker.routing
+        let exchange = try #require(table[QueueName(host: "/", name: "e")])
+        var router = Router(maximumSteps: 1000)
+        let steps = (0..<2).map { _ in router.route(from: exchange, keys: ["k"], headers: nil, table).steps }
+        #expect(steps[0] > 200 && steps[1] < 25)
+    }
+
     @Test func aModulusHashGivesEachBindingOneShare() throws {
         let client = try AMQPCluster().connect(declaring: "a", "b")
         try client.call(.methods(.exchangeDeclare(name: "e", type: "x-modulus-hash")))
