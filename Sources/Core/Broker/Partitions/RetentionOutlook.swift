@@ -17,6 +17,9 @@ package struct RetentionOutlook {
     var nearEnd: Int64 = 0
     var steps: [Step] = []
 
+    /// Whether any record from `offset` on is due or near.
+    package func concernsRecords(from offset: Int64) -> Bool { max(dueEnd, nearEnd) > offset }
+
     /// The step with this offset; nil if its deletion is not near.
     package func step(at offset: Int64) -> Step? {
         offset < nearEnd ? steps.dropFirst(steps.lowerBound { $0.endOffset <= offset }).first : nil

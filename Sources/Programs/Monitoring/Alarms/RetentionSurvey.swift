@@ -41,8 +41,8 @@ struct RetentionSurvey {
     private var partition: UInt32 = 0
     private var nextReader = 0
     private var expected: Int64 = 0
-    /// Outlook of the current partition; nil until a group there is behind.
-    private var outlook: RetentionOutlook?
+    /// Outlook of the current partition.
+    private var outlook = RetentionOutlook()
     let keepsUnread: Bool
     private(set) var findings: [ByteString: RetentionFinding] = [:]
 
@@ -66,13 +66,18 @@ struct RetentionSurvey {
     /// The group that keeps the most records in the topic; nil if the topic keeps none for a group.
     var holder: RetentionFinding? { keepsUnread ? findings.values.min { $0.holdsMore(than: $1) } : nil }
 
-    /// Looks at one group in one partition. Returns false at the end.
+    /// Looks at one group in one partition, or passes a partition. Returns false at the end.
     mutating func advance() -> Bool {
         let key = PartitionKey(topic: topic, partition: partition)
         guard !readers.isEmpty, let state = lags.broker.partition(key) else { return false }
         if nextReader == 0 {
             expected = expectedOffset(key)
-            outlook = nil
+            outlook = lags.broker.retentionOutlook(of: key, at: lags.hub.agreedMilliseconds)
+            // Most partitions are far from their limits, whatever their groups have read.
+            if !outlook.concernsRecords(from: state.logStartOffset), !lags.broker.keepsUnread(topic: topic) {
+                partition += 1
+                return true
+            }
         }
         visit(readers[nextReader], key, state)
         nextReader = (nextReader + 1) % readers.count
@@ -92,8 +97,6 @@ struct RetentionSurvey {
         {
             return
         }
-        let outlook = outlook ?? broker.retentionOutlook(of: key, at: lags.hub.agreedMilliseconds)
-        self.outlook = outlook
         let step = outlook.step(at: first)
         let holdsRecords = broker.keepsUnread(topic: topic) || keepsUnread && outlook.dueEnd > first
         guard holdsRecords || step != nil else { return }
