@@ -36,7 +36,7 @@ struct FileRangeTests {
                     chain: 0))
         }
         let reader = CountingReader()
-        #expect(FileRange.mismatches(in: parts[...], on: reader).count == 40)
+        #expect(FileRange.verify(parts[...], on: reader).mismatches.count == 40)
         #expect(reader.state.withLock { $0.inFlight } == (0..<40).map { min(16, 40 - $0) })
     }
 }

@@ -64,6 +64,23 @@ def test_a_backlog_costs_at_most_three_times_its_size_in_file_reads(new_cluster,
     assert cost <= 3 and metric(node, "holdfast_reread_entries_total") == 0
 
 
+def test_small_records_are_replayed_with_few_writes(new_cluster):
+    def write_calls():
+        return int(Path(f"/proc/{node.pid}/io").read_text().split()[7])
+
+    cluster = new_cluster(nodes=1, serve_options=("--cache-bytes=65536",))
+    node = cluster.wait_ready(SECONDS)
+    command(cluster, "topic", "create", "readings", "--partitions=2")
+    values = [b"%0200d" % number for number in range(2000)]
+    with Connection(node.kafka_port, seconds=SECONDS) as link:
+        for number, value in enumerate(values):
+            assert link.produce("readings", number % 2, batch([value]))[0] == NO_ERROR
+        before = write_calls()
+        error, _, data = link.fetch("readings", 0, 0)
+    assert error == NO_ERROR and all(value in data for value in values[: 2 * len(batches(data)) : 2])
+    assert write_calls() - before < len(batches(data)) / 5
+
+
 @pytest.mark.parametrize("partitions", [1, *(pytest.param(count, marks=pytest.mark.long) for count in (50, 1000))])
 def test_a_backlog_costs_at_most_twice_its_size_in_downloads(new_cluster, bucket, partitions):
     segment_bytes = min(BATCHES // partitions * 12_000, 8 << 20)

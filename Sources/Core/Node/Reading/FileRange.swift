@@ -12,18 +12,30 @@ struct FileRange: Sendable {
     private static let maximumGap: UInt64 = 512
     /// Number of reads that one job keeps in the disk's queue. More would delay the writes of the log.
     private static let readsInFlight = 16
+    /// Size up to which a range is sent from memory, together with others. A larger one is worth its own `sendfile`.
+    private static let smallBytes = 8 << 10
 
     let range: StoredRange
     let entry: EntryLocation
+    /// Position of the range's bytes among the pieces of its `StoredRead`.
+    var piece = 0
+
+    struct Verification: Sendable {
+        var mismatches: [FileRange] = []
+        /// Bytes of the small ranges that match, by `piece`. They share one buffer.
+        var kept: [(piece: Int, bytes: ByteSlice)] = []
+    }
 
     /// Offsets of the range in the file, in bytes.
     var start: UInt64 { entry.payloadOffset + UInt64(range.position) }
     var end: UInt64 { start + UInt64(range.length) }
 
-    /// Reads `parts`, which are in log order, and returns those that do not match their checksums. Blocks.
-    static func mismatches(in parts: ArraySlice<FileRange>, on disk: any FileReader) -> [FileRange] {
+    /// Reads `parts`, which are in log order, and compares them with their checksums. Blocks.
+    static func verify(_ parts: ArraySlice<FileRange>, on disk: any FileReader) -> Verification {
         let runs = runs(in: parts)
-        var found: [FileRange] = []
+        var found = Verification()
+        var small = ByteWriter(capacity: parts.reduce(0) { $0 + ($1.range.length > smallBytes ? 0 : $1.range.length) })
+        var extents: [(piece: Int, start: Int, length: Int)] = []
         var announced = 0
         for (position, run) in runs.enumerated() {
             while announced < min(position + readsInFlight, runs.count) {
@@ -31,8 +43,19 @@ struct FileRange: Sendable {
                 announced += 1
             }
             var window = FileWindow(disk, run.file, end: run.bytes.upperBound, windowSize: windowBytes)
-            found += run.parts.filter { !$0.isIntact(in: &window) }
+            for part in run.parts {
+                if part.range.length > smallBytes {
+                    if !part.isIntact(in: &window) { found.mismatches.append(part) }
+                } else if let bytes = part.intactBytes(in: &window) {
+                    extents.append((part.piece, small.count, bytes.count))
+                    small.bytes(bytes)
+                } else {
+                    found.mismatches.append(part)
+                }
+            }
         }
+        let buffer = small.finish()
+        found.kept = extents.map { ($0.piece, buffer.slice($0.start, $0.length)) }
         return found
     }
 
@@ -53,6 +76,15 @@ struct FileRange: Sendable {
             rest = rest.dropFirst(run.count)
         }
         return runs
+    }
+
+    private func intactBytes(in window: inout FileWindow) -> ByteSlice? {
+        do {
+            return try window.bytes(at: start, count: range.length).flatMap { range.matches($0) ? $0 : nil }
+        } catch {
+            // The entry is read again, and that read reports the disk error.
+            return nil
+        }
     }
 
     private func isIntact(in window: inout FileWindow) -> Bool {

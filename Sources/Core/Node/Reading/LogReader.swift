@@ -78,8 +78,9 @@ package final class LogReader {
             return true
         }
         context.metrics.verifiedBytes += UInt64(byteCount)
-        storage.readRecords({ FileRange.mismatches(in: parts, on: $0) }) { [unowned self] result in
-            verifyEntries(of: result.value?[...] ?? parts, for: read) { [unowned self] in
+        storage.readRecords({ FileRange.verify(parts, on: $0) }) { [unowned self] result in
+            if let verified = result.value { read.keep(verified) }
+            verifyEntries(of: result.value?.mismatches[...] ?? parts, for: read) { [unowned self] in
                 verify(read, from: parts.endIndex, respond)
             }
         }

@@ -62,11 +62,19 @@ package final class StoredRead {
     }
 
     func append(_ location: EntryLocation, of range: StoredRange) {
-        onDisk.append(FileRange(range: range, entry: location))
-        let range = appendBaseOffset(of: range)
-        let offset = location.payloadOffset + UInt64(range.position)
-        found.append(.file(location.file, offset: offset, length: range.length))
+        let rest = appendBaseOffset(of: range)
+        onDisk.append(FileRange(range: range, entry: location, piece: found.count))
+        let offset = location.payloadOffset + UInt64(rest.position)
+        found.append(.file(location.file, offset: offset, length: rest.length))
         ends.append(found.count)
+    }
+
+    /// Sends ranges from the memory in which they were verified.
+    func keep(_ verified: FileRange.Verification) {
+        // The piece of a shared batch lacks the base offset.
+        for (piece, bytes) in verified.kept {
+            found[piece] = .memory(bytes.dropFirst(bytes.count - found[piece].length))
+        }
     }
 
     /// Adds the bytes of a range in a remote segment; nil if they cannot be read now.
