@@ -72,10 +72,18 @@ extension Holdfast {
     nonisolated(nonsending) public func publish(
         all messages: [Message], exchange: String, routingKey: String = "", isMandatory: Bool = true
     ) async throws(HoldfastError) -> [Result<Void, HoldfastError>] {
+        try await publish(routed: messages.map { ($0, routingKey) }, exchange: exchange, isMandatory: isMandatory)
+    }
+
+    /// Like `publish(all:)`, with a routing key for each message.
+    nonisolated(nonsending) package func publish(
+        routed messages: [(message: Message, routingKey: String)], exchange: String, isMandatory: Bool = true
+    ) async throws(HoldfastError) -> [Result<Void, HoldfastError>] {
         if messages.isEmpty { return [] }
         let interceptor = runtime.engine.settings.interceptor
         let encoded = try messages.map { given throws(HoldfastError) in
-            var message = given
+            var message = given.message
+            let routingKey = given.routingKey
             interceptor?.willSend(headers: &message.headers, to: exchange.isEmpty ? routingKey : exchange)
             message.id = message.id ?? queues.nextMessageID()
             return try message.encoded(exchange: exchange, routingKey: routingKey)

@@ -229,3 +229,16 @@ def test_the_flags_and_formats_of_kcat_and_rpk(cluster, cli):
     typed(f"publish --queue {name} -b BROKERS", stdin="job\n")
     assert typed(f"queue take {name} -n 1 -f %s -b BROKERS") == "job"
     typed(f"queue rm {name} -b BROKERS")
+
+
+def test_publish_and_take_need_few_log_entries(cluster, cli, amqp, scratch):
+    exchange = amqp.exchange("fanout")
+    queue = amqp.bound_queue(exchange, "")
+    lines = "".join(f"{number}:letter\n" for number in range(600))
+    before = cluster.leader().status()["last"]
+    cli("publish", exchange, "--key-separator", ":", stdin=lines)
+    take = [require_binary(), "queue", "take", queue, "--count=all", "--format=%k:%v\\n"]
+    with open(scratch / "saved", "w") as saved:
+        subprocess.run([*take, "--bootstrap", cluster.bootstrap], stdout=saved, check=True, timeout=120)
+    assert (scratch / "saved").read_text() == lines and amqp.ready(queue) == 0
+    assert cluster.leader().status()["last"] - before < 150

@@ -31,13 +31,14 @@ extension Command {
         try await client.closing {
             if let queue = arguments.given("queue") { _ = try await client.queue(queue).counts() }
             try await input.forEachBatch { batch in
-                var rest = batch[...]
-                while let first = rest.first {
-                    let run = rest.prefix(1_000).prefix { $0.record.key == first.record.key }
-                    rest = rest.dropFirst(run.count)
-                    let results = try await client.publish(
-                        all: run.map { try Message($0.record, $0.properties + properties) }, exchange: exchange,
-                        routingKey: arguments.given("queue") ?? first.record.key?.text ?? "")
+                for start in stride(from: 0, to: batch.count, by: 1_000) {
+                    let messages = try batch[start...].prefix(1_000).map {
+                        (
+                            try Message($0.record, $0.properties + properties),
+                            arguments.given("queue") ?? $0.record.key?.text ?? ""
+                        )
+                    }
+                    let results = try await client.publish(routed: messages, exchange: exchange)
                     for case .success in results { count += 1 }
                     for result in results { try result.get() }
                 }
@@ -78,38 +79,46 @@ extension Command {
             try Interruption.shutDown(client)
             count =
                 follows
-                ? try await queue.consume(prefetch: 1) { try await take(limit, of: $0, name, format) }
-                : try await queue.take { try await take(min(limit, max(ready, 1)), of: $0, name, format) }
+                ? try await queue.consume(prefetch: 1) { try await take(limit, of: $0, name, format, batchSize: 1) }
+                : try await queue.take {
+                    try await take(min(limit, max(ready, 1)), of: $0, name, format, batchSize: 256)
+                }
         }
         if count == 0, !follows { throw CommandError.failed("queue '\(name)' has no ready message") }
         return 0
     }
 
+    /// One sync of an output file, and one commit of the acks, serve up to `batchSize` messages.
     private static func take(
-        _ limit: Int, of deliveries: Deliveries, _ queue: String, _ format: MessageFormat
+        _ limit: Int, of deliveries: Deliveries, _ queue: String, _ format: MessageFormat, batchSize: Int
     ) async throws -> Int {
         var output = Output()
         var count = 0
+        var hasMore = true
         let handover = Handover()
         Progress.show("")
-        while count < limit, let delivery = try await deliveries.next() {
-            let origin: [(String, JSONValue)] = [
-                ("exchange", .string(delivery.exchange)), ("redelivered", .bool(delivery.isRedelivered)),
-                ("properties", .object(delivery.message.properties)),
-            ]
-            let message = PrintedMessage(
-                topic: queue, timestamp: delivery.message.timestamp, key: Payload(delivery.routingKey),
-                value: delivery.body, headers: delivery.headers, amqp: .object(origin))
+        while hasMore, count < limit {
+            var batch: [Delivery] = []
+            var bytes = 0
+            while hasMore, batch.count < min(handover.isOneByOne ? 1 : batchSize, limit - count), bytes < 8 << 20 {
+                let delivery = try await deliveries.next()
+                hasMore = delivery != nil
+                bytes += delivery?.body.count ?? 0
+                if let delivery { batch.append(delivery) }
+            }
+            if batch.isEmpty { break }
             do throws(CommandError) {
-                try format.write(message, number: count + 1, to: &output)
+                for (position, delivery) in batch.enumerated() {
+                    try format.write(PrintedMessage(delivery, of: queue), number: count + position + 1, to: &output)
+                }
                 try output.flush()
                 try handover.wait()
             } catch {
-                try await delivery.release()
+                for delivery in batch { try await delivery.release() }
                 throw error
             }
-            try await delivery.ack()
-            count += 1
+            for delivery in batch { try await delivery.ack() }
+            count += batch.count
         }
         return count
     }
@@ -121,6 +130,18 @@ extension Command {
         settings.allowsClearAMQPPassword = true
         Progress.show("waiting for the cluster")
         return try Holdfast(settings)
+    }
+}
+
+extension PrintedMessage {
+    fileprivate init(_ delivery: Delivery, of queue: String) {
+        let origin: [(String, JSONValue)] = [
+            ("exchange", .string(delivery.exchange)), ("redelivered", .bool(delivery.isRedelivered)),
+            ("properties", .object(delivery.message.properties)),
+        ]
+        self.init(
+            topic: queue, timestamp: delivery.message.timestamp, key: Payload(delivery.routingKey),
+            value: delivery.body, headers: delivery.headers, amqp: .object(origin))
     }
 }
 
