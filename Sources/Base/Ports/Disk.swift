@@ -188,7 +188,15 @@ package protocol DiskQueue: AnyObject {
     /// Runs a long blocking job on a background thread, for example to write a snapshot. Then delivers `.job`.
     func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Runs a job that needs no disk, on a thread where it does not delay reads or writes. Then delivers `.job`.
-    func compute(_ job: @escaping @Sendable () -> Void, token: UInt64)
+    func compute(_ job: @escaping @Sendable () -> Void, in lane: ComputeLane, token: UInt64)
     /// Receives the results on the event loop. Set this once, before the first call of a function above.
     var deliver: ((DiskCompletion) -> Void)? { get set }
+}
+
+/// A queue for computations. The jobs of one lane run in order, and never wait for those of the other.
+package enum ComputeLane: Sendable {
+    /// Work on the path of a message, such as decompressing it for a check or a delivery.
+    case messages
+    /// All other work, such as searches, reports, passwords, compaction and backups.
+    case general
 }

@@ -57,7 +57,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     }
 
     /// Queues a computation with the reads, because the simulation does not model how long computations take.
-    package func compute(_ job: @escaping @Sendable () -> Void, token: UInt64) {
+    package func compute(_ job: @escaping @Sendable () -> Void, in lane: ComputeLane, token: UInt64) {
         lookUp({ _ in job() }, token: token)
     }
 

@@ -232,6 +232,16 @@ import Testing
         #expect(seen == [1, 2, 3, 4])
     }
 
+    @Test func workOnMessagesPassesALongComputation() throws {
+        let bench = try Bench(directory.path + "/d")
+        let gate = WorkQueue<Int>()
+        defer { gate.close() }
+        bench.queue.compute({ _ = gate.takeAll() }, in: .general, token: 1)
+        bench.queue.compute({}, in: .messages, token: 2)
+        #expect(turn(bench.loop) { bench.completions.count == 1 })
+        guard case .job(2, nil)? = bench.completions.first else { return #expect(bench.completions.isEmpty) }
+    }
+
     @Test func shutDownFinishesWhatIsQueued() throws {
         let bench = try Bench(directory.path + "/d")
         let file = try bench.disk.open("log", .createNew)

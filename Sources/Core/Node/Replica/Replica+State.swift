@@ -137,9 +137,9 @@ extension Replica {
 
     /// Runs `work` on another thread. It may compute for long, but not use the disk.
     package func compute<Value: Sendable>(
-        _ work: @escaping @Sendable () -> Value, _ respond: @escaping (Value) -> Void
+        in lane: ComputeLane = .general, _ work: @escaping @Sendable () -> Value, _ respond: @escaping (Value) -> Void
     ) {
-        storage.compute(work, respond)
+        storage.compute(in: lane, work, respond)
     }
 
     package var view: ReplicaView {

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastPorts
 
 /// The messages of one queue that were last read from the log.
 struct ReadCache {
@@ -274,7 +275,7 @@ final class MessageReader {
             }
             queue.cache.state = .reading
             let name = queue.name.name
-            context.replica.compute({ MessageWindow(batches, of: name) }) { [self] window in
+            context.replica.compute(in: .messages, { MessageWindow(batches, of: name) }) { [self] window in
                 guard context.isOpen, !queue.isDeleted else { return }
                 queue.cache.state = .decoded(window)
                 scheduler.markDue(queue)

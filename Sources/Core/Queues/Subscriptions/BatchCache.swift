@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastPorts
 import HoldfastRecords
 
 /// Caches the batches of all subscriptions. It keeps aborted batches, because each subscription has its own isolation.
@@ -89,7 +90,7 @@ final class BatchCache {
                 records.returnPermit()
                 blocked.append(partition)
             } else {
-                context.replica.compute({ Self.index(stored, offsets) }) { [self] batches in
+                context.replica.compute(in: .messages, { Self.index(stored, offsets) }) { [self] batches in
                     if context.isOpen { finishRead(batches, for: partition) }
                 }
             }

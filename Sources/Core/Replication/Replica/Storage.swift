@@ -207,14 +207,14 @@ package final class Storage {
 
     /// Runs `job` on another thread. It may compute for long, but not use the disk.
     package func compute<Value: Sendable>(
-        _ job: @escaping @Sendable () -> Value, _ completed: @escaping (Value) -> Void
+        in lane: ComputeLane = .general, _ job: @escaping @Sendable () -> Value, _ completed: @escaping (Value) -> Void
     ) {
         let result = JobResult<Value>()
         let token = addJob(timedBy: \.computations) { _ in
             guard let value = result.value else { fatalError("a computation ended without a result") }
             completed(value)
         }
-        disk.compute({ result.value = job() }, token: token)
+        disk.compute({ result.value = job() }, in: lane, token: token)
     }
 
     // MARK: Completions

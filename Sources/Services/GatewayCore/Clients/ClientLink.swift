@@ -300,7 +300,7 @@ package final class ClientLink {
         hold(frame)
         offloadedBytes = frame.count
         hub.frameJobs.add(self, user: client.user) { [self] done in
-            replica.compute(work) { [weak self] result in
+            replica.compute(in: .messages, work) { [weak self] result in
                 done()
                 self?.offloadedBytes = 0
                 keep(result)

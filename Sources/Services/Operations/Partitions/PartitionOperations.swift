@@ -47,7 +47,8 @@ package final class PartitionOperations {
         guard let rules = RecordRules(for: batches, topic: key.topic, replica) else {
             return write.start(batches, level: level, check: nil)
         }
-        replica.compute(RecordCheck.job([.init(position: 0, rules: rules)], [batches], replica)) { [unowned replica] in
+        replica.compute(in: .messages, RecordCheck.job([.init(position: 0, rules: rules)], [batches], replica)) {
+            [unowned replica] in
             // The ids are useless if the topic's settings or the leader have changed meanwhile.
             guard rules.hasher == replica.leader?.idHasher(ofTopic: key.topic) else {
                 return completion(.failure(.notLeader))
@@ -105,7 +106,9 @@ private final class SingleWrite: WriteTrackerDelegate {
     func start(_ batches: ByteSlice, level: AcknowledgementLevel, check: RecordCheck?) {
         if let error = grant.refusal(.write, onTopic: key.topic) { return completion(.failure(.refused(error))) }
         if let job = check?.compressionJob(acknowledgements.replica) {
-            return acknowledgements.replica.compute(job) { [self] in start(batches, level: level, check: $0) }
+            return acknowledgements.replica.compute(in: .messages, job) { [self] in
+                start(batches, level: level, check: $0)
+            }
         }
         var write = Write(level, acknowledgements)
         let result = write.appendUnchecked(batches, to: key, rejection: check?.error(at: 0), ids: check?.ids(at: 0))

@@ -7,7 +7,7 @@ import HoldfastPorts
 /// - The deleter deletes the files that the log writer has discarded.
 /// - The reader serves the reads of replication and repair, and short lookups.
 /// - The `RecordReaders` serve the reads of clients.
-/// - Two background threads of low priority run long file jobs and computations.
+/// - Background threads of low priority run long file jobs, and the computations of each `ComputeLane`.
 ///
 /// For the event-loop thread only. After a batch has failed, no further batch is executed or completed. Reads and jobs
 /// continue.
@@ -26,6 +26,7 @@ package final class SystemDiskQueue: DiskQueue {
     private let reads = WorkQueue<ReadWork>()
     private let jobs = WorkQueue<Job>()
     private let computations = WorkQueue<Job>()
+    private let messageWork = WorkQueue<Job>()
     private var completions: Mailbox<DiskCompletion>
     private let recordReaders: RecordReaders
     private var deletionFailures: Mailbox<DiskError>
@@ -70,6 +71,7 @@ package final class SystemDiskQueue: DiskQueue {
         reads.close()
         jobs.close()
         computations.close()
+        messageWork.close()
         for thread in threads { thread.join() }
         threads = []
         recordReaders.shutDown()
@@ -109,8 +111,8 @@ package final class SystemDiskQueue: DiskQueue {
         jobs.push(Job(token: token, run: job))
     }
 
-    package func compute(_ job: @escaping @Sendable () -> Void, token: UInt64) {
-        computations.push(Job(token: token, run: { _ in job() }))
+    package func compute(_ job: @escaping @Sendable () -> Void, in lane: ComputeLane, token: UInt64) {
+        (lane == .messages ? messageWork : computations).push(Job(token: token, run: { _ in job() }))
     }
 
     private func received(_ messages: [DiskCompletion]) {
@@ -147,6 +149,8 @@ extension SystemDiskQueue {
             try WorkerThread("disk-jobs") { Self.runJobs(jobs, disk, completions) })
         threads.append(
             try WorkerThread("computations") { Self.runJobs(computations, disk, completions) })
+        threads.append(
+            try WorkerThread("message-work") { [messageWork] in Self.runJobs(messageWork, disk, completions) })
     }
 
     private static func writeLog(

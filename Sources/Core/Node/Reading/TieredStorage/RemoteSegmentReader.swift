@@ -313,7 +313,9 @@ package final class RemoteSegmentReader {
         topics[piece.key.topic]?.place = lastPlace
         guard let store else {
             let text = "this node has no bucket to read \(piece.segment.id.name) from; set object-store on all nodes"
-            return storage.compute({}) { [unowned self] in finish(download, ObjectStoreError(.refused, text)) }
+            return storage.compute(in: .messages, {}) { [unowned self] in
+                finish(download, ObjectStoreError(.refused, text))
+            }
         }
         let start = findHead(of: download)
         let count = piece.extent.upperBound - start
@@ -368,14 +370,14 @@ package final class RemoteSegmentReader {
             let decode: @Sendable () -> RemoteSegmentIndex? = {
                 Result { try RemoteSegmentIndex(decoding: body, of: piece.segment) }.value
             }
-            return storage.compute(decode) { [unowned self] index in
+            return storage.compute(in: .messages, decode) { [unowned self] index in
                 guard let index, index.key == piece.key else { return finish(download, Self.damage(of: piece)) }
                 cache.insert(index, as: piece)
                 finish(download, nil)
             }
         }
         let rows = index.rows(of: piece)
-        storage.compute({ bytes.areIntact(rows, of: piece) }) { [unowned self] isIntact in
+        storage.compute(in: .messages, { bytes.areIntact(rows, of: piece) }) { [unowned self] isIntact in
             // From now on each row is a block, so that a damaged row does not hide its neighbours.
             if !isIntact { index.blockBytes = 1 }
             if isIntact { cache.insert(bytes, as: piece, of: index, now: context.clock.now) }

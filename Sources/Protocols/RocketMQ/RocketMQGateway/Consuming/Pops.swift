@@ -159,7 +159,7 @@ final class Pops {
             case .failure(let error): responder.fail(.malformed("the leader's records cannot be decoded: \(error)"))
             }
         }
-        if bytes <= Self.smallBytes { respond(encode()) } else { node.replica.compute(encode, respond) }
+        if bytes <= Self.smallBytes { respond(encode()) } else { node.replica.compute(in: .messages, encode, respond) }
     }
 
     func onEnd(_ session: RocketMQSession) {

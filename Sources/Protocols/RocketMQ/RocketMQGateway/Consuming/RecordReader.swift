@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
+import HoldfastPorts
 import HoldfastRecords
 import HoldfastRocketMQWire
 
@@ -109,7 +110,7 @@ final class RecordReader {
             let step = cursor.step(limits, isOnEventLoop: false)
             return (cursor, step)
         }
-        replica.compute(job) { finish($0.0, $0.1) }
+        replica.compute(in: .messages, job) { finish($0.0, $0.1) }
     }
 
     func tick(now: Instant) { cursors.tick(now: now) }
