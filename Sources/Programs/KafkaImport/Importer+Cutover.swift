@@ -16,6 +16,7 @@ extension Importer {
     package func finish() throws -> ImportOutcome {
         try requireNoFailure()
         try prepare()
+        try requireReadyTopics()
         isPrepared = true
         var outcome = ImportOutcome(groups: try revisitGroups())
         if topics.isEmpty { return outcome }
@@ -32,6 +33,7 @@ extension Importer {
         guard try survey().isEmpty, partitions.allSatisfy({ state.ends[$0.key] != nil }) else {
             throw ImportError(["the source has got new topics or partitions"])
         }
+        try requireReadyTopics()
         _ = try readSource(after: state)
         try requireNoFailure()
         try copySettings()
@@ -39,7 +41,11 @@ extension Importer {
         outcome.topics = topics.count
         outcome.groups = max(outcome.groups, state.groups.count { !$0.offsets.isEmpty })
         outcome.topicsWithDeletedKeys = topicsWithDeletedKeys.sorted()
+        let others = try unfinishedTopics(among: NameSelection()).map(\.name).filter {
+            sourceName(ofCopy: $0).flatMap { topics[$0] } == nil
+        }
         try open(at: state.ends)
+        if !others.isEmpty { onEvent(.warning("these copies are not selected, and stay read-only: \(others.summary)")) }
         return outcome
     }
 
@@ -56,11 +62,17 @@ extension Importer {
         for run in finishedKeys.runs(by: \.topic) {
             let name = run[0].topic
             if Self.sum(of: ends, in: run) == finishedTopics[name]?.endSum { continue }
-            finishedTopics[name] = nil
-            fail(
-                topic: name,
-                "the source has got records since the cutover, which Holdfast lacks. If no client has written to the "
-                    + "copy, delete it with 'holdfast topic delete \(name)', and import it again")
+            // The source may have got more partitions.
+            let known = try destination.topics()[settings.prefix + name]?.partitions.count ?? 0
+            let copies = try destination.offsets(of: run.prefix(known).map(settings.copyKey), at: OffsetLookup.latest)
+            let cutover = finishedTopics.removeValue(forKey: name)?.endSum ?? 0
+            let remedy =
+                copies.values.reduce(0, &+) == cutover
+                ? "Nobody has written to the copy, so delete it with 'holdfast topic delete \(name)', and start again"
+                : "Clients have written to the copy, too. Stop the source's producer, and copy its last records with "
+                    + "'holdfast consume --json | holdfast produce --json'"
+            let count = Self.sum(of: ends, in: run) &- cutover
+            fail(topic: name, "the source has got records since the cutover (\(count) offsets). \(remedy)")
         }
         return ends
     }
@@ -171,7 +183,8 @@ extension Importer {
             guard source.engine.now < max(progressedAt, copier.progressedAt) + source.engine.operationTimeout else {
                 let cause =
                     (behind.delay ?? behind.checkDelay)?.description
-                    ?? "the source sends no records at offset \(min(behind.position, behind.check.position))"
+                    ?? "the source sends no records at offset \(min(behind.position, behind.check.position)). If "
+                    + "compaction has removed the last ones, write one more record there"
                 throw HoldfastError.temporary("copying \(behind.key.name) makes no progress: \(cause)")
             }
             try source.pause(for: settings.refreshInterval / 30)

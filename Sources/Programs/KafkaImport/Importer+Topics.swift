@@ -47,6 +47,7 @@ extension Importer {
         let sourceSettings = try source.settings(of: originals.keys.filter { topics[$0] == nil }.sorted())
             .merging(try source.settings(SourceSettings.compactionNames, of: sortedTopics.map(\.name))) { all, _ in all
             }
+        unreadyTopics = originals.filter(\.value.partitions.isEmpty).keys.sorted()
         var work = TopicWork()
         var defaults: [ByteString: ByteString]?
         var added: [CopiedPartition] = []
@@ -81,6 +82,11 @@ extension Importer {
         }
         try resume(added)
         return work
+    }
+
+    func requireReadyTopics() throws(HoldfastError) {
+        if unreadyTopics.isEmpty { return }
+        throw .temporary("the source lists no partitions of \(unreadyTopics.summary) now; try again")
     }
 
     func isWanted(_ name: String) throws -> Bool {

@@ -28,9 +28,13 @@ package final class Importer {
     var topicsWithDeletedKeys: Set<String> = []
     /// Selected topics that are left out because the source writes them for itself.
     var vendorTopics: Set<String> = []
+    /// Selected topics that the source lists without their partitions.
+    var unreadyTopics: [String] = []
     private var roundDelay: String?
     /// Whether all topics were found, and the offsets of the groups were copied once.
     var isPrepared = false
+    /// Whether a group's offset was beyond the copied records when it was last copied.
+    var areGroupsBehind = false
     /// Ends that the source had at the time `seenAt`.
     private var milestone: (ends: [TopicPartition: Int64], seenAt: Instant)?
     /// Latest time for which all that the source had then is verified.
@@ -64,10 +68,11 @@ package final class Importer {
     package var progress: ImportProgress {
         let partitions = partitions
         let lags = partitions.compactMap(\.lag)
-        let isKnown = isPrepared && !topics.isEmpty && lags.count == partitions.count
+        let isKnown = isPrepared && unreadyTopics.isEmpty && !topics.isEmpty && lags.count == partitions.count
         return ImportProgress(
             topics: topics.count, partitions: partitions.count, records: copier.copiedRecords,
-            bytes: copier.copiedBytes, lag: isKnown ? lags.reduce(0) { $0.saturatingAdding($1) } : nil,
+            bytes: copier.copiedBytes,
+            lag: isKnown ? lags.reduce(areGroupsBehind ? 1 : 0) { $0.saturatingAdding($1) } : nil,
             keepsUp: isKnown && verifiedAsOf.map { source.engine.now - $0 < settings.refreshInterval * 2 } == true,
             failures: failures.count,
             delay: partitions.lazy.compactMap { $0.delay ?? $0.checkDelay }.first?.description ?? roundDelay)
@@ -113,7 +118,7 @@ package final class Importer {
                 try copyOffsets(of: try readGroups(ofTopics: Set(topics.keys)).filter(\.isSelected), .following)
                 isPrepared = true
             }
-            if topics.isEmpty, unstoredFailures.isEmpty, roundDelay == nil { return }
+            if topics.isEmpty, unreadyTopics.isEmpty, unstoredFailures.isEmpty, roundDelay == nil { return }
             // With many groups, these steps take long. Most of the time is left for records.
             let pause = roundDelay == nil ? min((source.engine.now - began) * 4, .seconds(60)) : .zero
             let due = source.engine.now + max(settings.refreshInterval, pause)
@@ -179,7 +184,8 @@ package final class Importer {
             partition, start -> (CopiedPartition, DeleteRecordsRequest.Partition)? in
             let offset = min(start, partition.copiedEnd)
             guard offset > partition.copiedStart else { return nil }
-            return (partition, .init(partitionIndex: partition.key.partition, offset: offset))
+            let condition = DeleteRecordsRequest.Checkpoint.with { $0.topicId = partition.topic.copy.id }
+            return (partition, .init(partitionIndex: partition.key.partition, offset: offset, checkpoint: condition))
         }
         try sendToDeleteRecords("deleting the records that the source has deleted", requests) { $0.copiedStart = $1 }
     }
@@ -195,7 +201,7 @@ package final class Importer {
                 topics: keys.topics { rows[$0] ?? .init() }, timeoutMs: destination.engine.brokerTimeout)
         } read: { (response: DeleteRecordsResponse) in
             response.topics.results { _, result throws(HoldfastError) in
-                // If the copy was abandoned, the next survey says so.
+                // If the copy was abandoned or opened, the next survey says so.
                 let isGone = [.unknownTopicOrPartition, .unknownTopicId].contains(result.errorCode)
                 if !isGone { try result.errorCode.check(operation) }
                 return isGone ? nil : result.lowWatermark
@@ -215,9 +221,12 @@ package final class Importer {
     // MARK: Abandoning
 
     /// Selected topics of the destination that are being imported, with their marks. It asks only the destination.
-    package func unfinishedTopics() throws -> [(name: String, id: KafkaUUID, mark: ImportMark)] {
+    package func unfinishedTopics(among selection: NameSelection? = nil) throws -> [(
+        name: String, id: KafkaUUID, mark: ImportMark
+    )] {
         let all = try destination.topics()
-        let names = try all.keys.filter { try sourceName(ofCopy: $0).map(settings.topics.contains) == true }.sorted()
+        let selection = selection ?? settings.topics
+        let names = try all.keys.filter { try sourceName(ofCopy: $0).map(selection.contains) == true }.sorted()
         let marks = try marks(of: names)
         return names.compactMap { name in
             guard let mark = marks[name]?.value?.mark, !mark.isFinished, let topic = all[name] else { return nil }

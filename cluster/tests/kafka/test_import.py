@@ -1,6 +1,7 @@
 """holdfast import kafka, from one Holdfast cluster into another."""
 
 import os
+import re
 import shutil
 import signal
 from types import SimpleNamespace
@@ -224,8 +225,8 @@ def test_a_group_that_has_read_ahead_in_the_copy_needs_a_decision(new_cluster):
     member.commit(member.poll(SECONDS), asynchronous=False)
     member.close()
     refusal = run_import(source, destination, "--finish", code=1).text
-    assert "up to 3 in Holdfast, but only up to 2" in refusal
-    command(destination, "group", "delete", "trial", "--yes")
+    assert "orders-0 (3 in Holdfast, 2 in the source)" in refusal
+    command(destination, *re.findall("'holdfast (group .*?)'", refusal)[0].split())
     assert "group 'deleted' has offsets only in Holdfast" in run_import(source, destination, "--finish").text
     assert committed(destination, "trial", "orders")[0] == 2
 

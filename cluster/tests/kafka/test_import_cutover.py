@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, ShareConsumer
+from confluent_kafka import ConsumerGroupTopicPartitions, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from holdfast_cluster.certificates import SASL, secure_options
@@ -69,12 +69,14 @@ def test_a_share_group_gets_its_backlog(pair):
         member.heartbeat(-1)
     run_import(source, destination, "--finish")
     command(source, "group", "reset-offsets", "workers", "--topic", "jobs", "--to", "9", "--yes")
-    assert run_import(source, destination, "--finish").of_kind("finished")[0]["groups"] == 1
+    assert "jobs-0 (7 in Holdfast, 9 in the source)" in run_import(source, destination, "--finish", code=1).text
+    command(destination, "group", "reset-offsets", "workers", "--topic", "jobs", "--to", "12", "--yes")
+    run_import(source, destination, "--finish")
     with ShareConsumer({"bootstrap.servers": destination.bootstrap, "group.id": "workers"}) as consumer:
         consumer.subscribe(["jobs"])
         jobs = []
-        wait_until(lambda: jobs.extend(consumer.poll(0.1)) or len(jobs) >= 11, SECONDS, "the backlog")
-    assert [job.offset() for job in jobs] == list(range(9, 20))
+        wait_until(lambda: jobs.extend(consumer.poll(0.1)) or len(jobs) >= 8, SECONDS, "the backlog")
+    assert [job.offset() for job in jobs] == list(range(12, 20))
 
 
 @pytest.mark.essential
@@ -92,12 +94,46 @@ def test_a_later_cutover_updates_only_groups_that_have_not_committed_here(pair):
         commit(cluster, group, "orders", offset)
     commit(destination, "both", "orders", 2)
     refusal = run_import(source, destination, "--finish", code=1).text
-    assert "group 'both': it has read orders-0 up to 2 in Holdfast, but already up to 9" in refusal
+    assert "group 'both'" in refusal and "orders-0 (2 in Holdfast, 9 in the source)" in refusal
     assert [committed(destination, group, "orders")[0] for group in groups] == [8, 5, 2]
     run_import(source, destination, "--finish", "--exclude-groups", "both")
     send(producer(source), "orders", 1)
     for flags in ([], ["--dry-run"]):
         assert "has got records since the cutover" in run_import(source, destination, *flags, code=1).text
+
+
+def test_mistakes_in_a_selection_and_a_trial_of_the_copy_are_noticed(pair):
+    source, destination = pair
+    for name in ("a", "b", "c"):
+        fill(source, name, retention_ms="-1")
+    commit(source, "billing", "a", 2)
+    assert (
+        "topic 'x': the source has no such topic"
+        in run_import(source, destination, "--topics=a|x", "--dry-run", code=1).text
+    )
+    assert "no group 'biling'" in run_import(source, destination, "--groups=biling", "--dry-run").text
+    with Import(source, destination) as run:
+        run.await_progress()
+    assert committed(destination, "billing", "a")[0] == 2
+    commit(destination, "billing", "b", 7)
+    cutover = (source, destination, "--topics=a, b", "--finish")
+    assert "b-0 (7 in Holdfast, none in the source)" in run_import(*cutover, code=1).text
+    commit(destination, "billing", "b", 0)
+    assert "stay read-only: c" in run_import(*cutover).text
+
+
+@pytest.mark.essential
+def test_a_follower_deletes_nothing_after_the_cutover(pair):
+    source, destination = pair
+    fill(source, "orders", retention_ms="-1")
+    with Import(source, destination) as run:
+        run.await_progress()
+        run_import(source, destination, "--finish")
+        client = admin(source)
+        for future in client.delete_records([TopicPartition("orders", 0, 10)]).values():
+            future.result(SECONDS)
+        assert run.wait() == 0, run.text
+    assert contents(destination, "orders")[0][:2] == (0, 10)
 
 
 def test_an_open_transaction_counts_as_lag(pair):

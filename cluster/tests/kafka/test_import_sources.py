@@ -8,6 +8,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.imitated_kafka import ImitatedKafka, Log
 from holdfast_cluster.testing.importing import SECONDS, Import, committed, contents, producer, run_import
+from holdfast_cluster.wire import OFFSET_OUT_OF_RANGE
 
 UNKNOWN_SERVER_ERROR = -1
 UNLIMITED = str(2**63 - 1)
@@ -51,7 +52,7 @@ def test_old_releases_and_other_products_are_copied_with_their_behaviour(destina
         with Import(source, destination, *login) as run:
             run.await_progress()
             with source.lock:
-                tiered.errors = [UNKNOWN_SERVER_ERROR] * 3
+                tiered.errors = [UNKNOWN_SERVER_ERROR] * 2 + [OFFSET_OUT_OF_RANGE] * 4
                 filled(5, log=tiered)
             run_import(source, destination, *login, "--finish")
             assert run.wait() == 0, run.text

@@ -57,14 +57,16 @@ extension Command {
     private static func selection(of kind: String, _ arguments: Arguments) throws(CommandError) -> NameSelection {
         func pattern(_ flag: String) throws(CommandError) -> NamePattern {
             let text = try arguments.text(flag)
-            do { return try NamePattern(text) } catch {
+            // A group's name may have a comma, so the pattern also counts as it is.
+            let list = NameSelection.splittingAtCommas(text)
+            do { return try NamePattern(list == text ? text : "\(list)|\(text)") } catch {
                 throw .usage("--\(flag) '\(text)' is not a regular expression: \(error)")
             }
         }
         let included = try pattern(kind)
         let excluded = arguments.has("exclude-" + kind) ? try pattern("exclude-" + kind) : nil
         return NameSelection(
-            pattern: try arguments.text(kind), includes: { try included.matches($0) },
+            pattern: NameSelection.splittingAtCommas(try arguments.text(kind)), includes: { try included.matches($0) },
             excludes: { try excluded?.matches($0) == true })
     }
 }
@@ -75,6 +77,7 @@ extension HoldfastError {
         case .untrusted:
             "If your own CA signed the source's certificates, pass its certificate with --from-tls-ca FILE."
         case .tlsMismatch: "Check --from-tls and --from-client-certificate."
+        case .unreachable where description.hasSuffix("authentication"): "Give the source's user with --from-login."
         case .authenticationFailed: "Check --from-login, its password and --from-sasl-mechanism."
         default: nil
         }

@@ -31,12 +31,13 @@ struct ImportMeter {
 
     var text: String {
         guard let progress else { return "" }
-        var parts = ["copied \(NumberText.bytes(progress.bytes)) at \(NumberText.bytes(bytesPerSecond))/s"]
+        let rate = bytesPerSecond > 0 ? " at \(NumberText.bytes(bytesPerSecond))/s" : ""
+        var parts = ["copied \(NumberText.bytes(progress.bytes))\(rate)"]
         if let lag = progress.lag, lag > 0 { parts.append("lag \(NumberText.grouped(Int(lag)))") }
         if progress.failures > 0 {
             parts.append("\(NumberText.count(progress.failures, "error")) above")
         } else if progress.delay == nil, progress.lag == 0 || progress.keepsUp {
-            parts.append((progress.lag == 0 ? "caught up" : "seconds behind") + "; cut over with --finish")
+            parts.append((progress.lag == 0 ? "caught up" : "keeping up") + "; cut over with --finish")
         }
         if let seconds = secondsLeft, seconds > 0 {
             let minutes = seconds.converted(from: .seconds, to: .minutes)

@@ -137,7 +137,7 @@ final class ImportRun {
         try printEvents()
         if plan.topics.isEmpty, plan.finishedTopics.isEmpty, importer.failures.isEmpty {
             throw CommandError.failed(
-                "the source has no topic that matches; separate names by '|'")
+                "the source has no topic that matches; check --from, and write patterns like 'orders.*'")
         }
         if plan.fits == false, !ignoresSpace {
             throw CommandError.failed(

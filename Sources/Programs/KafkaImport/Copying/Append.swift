@@ -13,6 +13,8 @@ struct Append {
     private var batches: [ByteSlice] = []
     /// Offset after the last of `batches`.
     private var recordsEnd: Int64?
+    /// Largest timestamp of the markers and aborted records; -1 if there is none.
+    private var gapTimestamp: Int64 = -1
     private(set) var byteCount = 0
     private(set) var recordCount: Int64 = 0
     /// Reason why the batch after `offsets` cannot be copied.
@@ -62,7 +64,10 @@ struct Append {
             return false
         }
         offsets = offsets.lowerBound..<header.lastOffset + 1
-        if isHidden { return true }
+        if isHidden {
+            gapTimestamp = max(gapTimestamp, header.maxTimestamp)
+            return true
+        }
         RecordBatch.clearProducer(in: batch)
         batches.append(batch)
         recordsEnd = offsets.upperBound
@@ -78,7 +83,7 @@ struct Append {
         if recordsEnd != offsets.upperBound {
             let gap = RecordBatch.empty(before: offsets.upperBound)
             // Without a timestamp, its age would count from the import, and it would hold up the retention.
-            RecordBatch.stamp(maxTimestamp: 0, in: gap)
+            RecordBatch.stamp(maxTimestamp: gapTimestamp, in: gap)
             writer.bytes(gap)
         }
         return ProduceRequest.Partition(

@@ -27,6 +27,7 @@ final class CopiedTopic {
         self.mark = mark
         self.settings = settings
         rules.mayHideTombstones = !isRedpanda
+        rules.hasFences = isRedpanda
     }
 
     /// Notes settings that the source's topic has, or once had. Turning compaction off does not undo it.
@@ -45,6 +46,8 @@ final class CopiedPartition {
         case findEnd
         /// Look up where the source begins: the destination is empty, or the source lacks `position`.
         case findStart
+        /// Look up where the source ends, because it keeps refusing a `position` that it has not deleted.
+        case findSourceEnd
         case fetch
         case stopped
     }

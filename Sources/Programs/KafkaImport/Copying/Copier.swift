@@ -84,7 +84,9 @@ final class Copier {
         }
         for (leader, own) in byLeader.sorted(by: { $0.key < $1.key }) where !busyBrokers.contains(leader) {
             if case let lost = own.filter({ $0.step == .findStart }), !lost.isEmpty {
-                findStarts(of: lost, at: leader)
+                find(OffsetLookup.earliest, of: lost, at: leader, onStart)
+            } else if case let beyond = own.filter({ $0.step == .findSourceEnd }), !beyond.isEmpty {
+                find(OffsetLookup.latest, of: beyond, at: leader, onSourceEnd)
             } else if unacknowledgedBytes < Self.windowBytes {
                 fetch(own.sorted { ($0.turn, $0.key) < ($1.turn, $1.key) }, from: leader)
             }
@@ -112,13 +114,17 @@ final class Copier {
         }
     }
 
-    private func findStarts(of wanted: [CopiedPartition], at leader: Int32) {
+    /// Looks up an offset in the source, for partitions that are all at the same step.
+    private func find(
+        _ timestamp: Int64, of wanted: [CopiedPartition], at leader: Int32,
+        _ onOffset: @escaping (CopiedPartition, Int64) -> Void
+    ) {
         busyBrokers.insert(leader)
-        let request = ListOffsetsRequest(
-            wanted.map(\.key), at: OffsetLookup.earliest, timeoutMs: source.engine.brokerTimeout)
+        let step = wanted.first?.step
+        let request = ListOffsetsRequest(wanted.map(\.key), at: timestamp, timeoutMs: source.engine.brokerTimeout)
         source.attempt(request, at: leader) { [self] (result: Result<ListOffsetsResponse, HoldfastError>) in
             busyBrokers.remove(leader)
-            take(result, of: wanted.filter { $0.step == .findStart }, \.key, from: source, onStart)
+            take(result, of: wanted.filter { $0.step == step }, \.key, from: source, onOffset)
         }
     }
 
@@ -146,8 +152,14 @@ final class Copier {
             partition.skipsTo = start
             partition.overruns = 0
         } else if partition.overruns >= 3 {
-            onDifference(.truncated(before: partition.position), partition)
+            partition.step = .findSourceEnd
         }
+    }
+
+    private func onSourceEnd(of partition: CopiedPartition, _ end: Int64) {
+        partition.step = .fetch
+        partition.overruns = 0
+        if end < partition.position { onDifference(.truncated(before: partition.position), partition) }
     }
 
     // MARK: Fetches

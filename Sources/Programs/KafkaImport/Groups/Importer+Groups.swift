@@ -92,6 +92,7 @@ extension Importer {
     @discardableResult
     func copyOffsets(of all: [SourceGroup], _ kind: OffsetCopy) throws -> Int {
         let groups = all.filter { !$0.offsets.isEmpty }
+        areGroupsBehind = false
         if groups.isEmpty { return 0 }
         let listings = Dictionary(try destination.groups().map { ($0.name, $0) }) { first, _ in first }
         let names = groups.map { (name: settings.prefix + $0.name, isShared: $0.isShared) }
@@ -134,11 +135,14 @@ extension Importer {
     private func changes(of group: SourceGroup, from stored: GroupOffsets, _ kind: OffsetCopy) throws(HoldfastError)
         -> [TopicPartition: GroupOffset]
     {
+        // An operator's reset of a share group looks like the import's.
+        let copied = group.isShared ? [] : stored.copied
         let isInUse = stored.offsets.contains { key, position in
-            !position.isUnknown && !stored.copied.contains(key)
+            !position.isUnknown && !copied.contains(key)
                 && sourceName(ofCopy: key.topic).flatMap { finishedTopics[$0] } != nil
         }
         var changes: [TopicPartition: GroupOffset] = [:]
+        var conflicts: [(key: TopicPartition, here: Int64?, source: Int64?)] = []
         for (key, var wanted) in group.offsets.sorted(by: { $0.key < $1.key }) {
             let copyKey = settings.copyKey(of: key)
             let old = stored.offsets[copyKey].flatMap { $0.isUnknown ? nil : $0 }
@@ -148,30 +152,43 @@ extension Importer {
             case .following:
                 guard let end = partition?.copiedEnd else { continue }
                 // A consumer that starts beyond the end would reset its position, and could skip records.
+                if wanted.offset > end, end < partition?.source?.end ?? .max { areGroupsBehind = true }
                 wanted.offset = min(wanted.offset, end)
                 if end == 0 || old?.offset ?? -1 >= wanted.offset { continue }
             case .cutover:
                 guard !isEqual, let start = partition?.copiedStart else { continue }
                 // The consumers may have migrated early, or may only have tested the copy.
                 if let old, old.offset > max(wanted.offset, start), !stored.copied.contains(copyKey) {
-                    throw Self.conflict(in: key, here: old.offset, source: wanted.offset)
+                    conflicts.append((key, old.offset, wanted.offset))
                 }
             case .afterCutover:
                 if isEqual || isInUse && old?.offset ?? -1 >= wanted.offset { continue }
-                if isInUse { throw Self.conflict(in: key, here: old?.offset, source: wanted.offset) }
+                if isInUse { conflicts.append((key, old?.offset, wanted.offset)) }
             }
             changes[copyKey] = wanted
         }
-        return changes
+        for partition in kind == .cutover ? partitions : [] where group.offsets[partition.key] == nil {
+            guard let here = stored.offsets[partition.copyKey]?.offset, here > max(partition.copiedStart, 0),
+                !stored.copied.contains(partition.copyKey)
+            else { continue }
+            conflicts.append((partition.key, here, nil))
+        }
+        if conflicts.isEmpty { return changes }
+        throw HoldfastError(.refused, Self.text(of: conflicts, group: group.name))
     }
 
-    private static func conflict(in key: TopicPartition, here: Int64?, source: Int64) -> HoldfastError {
-        let position = here.map { "has read \(key.name) up to \($0) in Holdfast" } ?? "has committed in Holdfast"
-        let other = here == nil ? "has read \(key.name)" : here ?? 0 > source ? "only" : "already"
-        return HoldfastError(
-            .refused,
-            "it \(position), but \(other) up to \(source) in the source. To keep Holdfast's offsets, add "
-                + "--exclude-groups; otherwise run 'holdfast group delete', and then this command again")
+    private static func text(of conflicts: [(key: TopicPartition, here: Int64?, source: Int64?)], group: String)
+        -> String
+    {
+        func shown(_ offset: Int64?) -> String { offset.map(String.init) ?? "none" }
+        let places = conflicts.map {
+            "\($0.key.name) (\(shown($0.here)) in Holdfast, \(shown($0.source)) in the source)"
+        }
+        let (key, _, offset) = conflicts[0]
+        let target = "--topic \(key.topic) --partition \(key.partition) --to \(offset.map { "\($0)" } ?? "earliest")"
+        return "it has committed in Holdfast, and its offsets differ in \(places.summary). To keep Holdfast's, add "
+            + "--exclude-groups '\(group)'. To take the source's, reset each partition, as in "
+            + "'holdfast group reset-offsets \(group) \(target)', and run this command again"
     }
 
     /// Warns of selected groups that have an offset in the destination but none in the source, which may have deleted
@@ -189,8 +206,8 @@ extension Importer {
                 return originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
             }
             if extra.isEmpty { continue }
-            onEvent(
-                .warning("group '\(name)' has offsets only in Holdfast, and keeps them: \(extra.map(\.name).summary)"))
+            let text = "group '\(name)' has offsets only in Holdfast, and goes on at them: \(extra.map(\.name).summary)"
+            onEvent(.warning(text + ". If it must start elsewhere, run 'holdfast group reset-offsets'"))
         }
     }
 }

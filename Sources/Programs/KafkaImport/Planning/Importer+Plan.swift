@@ -8,6 +8,7 @@ extension Importer {
     /// - Parameter isDryRun: also tries what a real run would find out only when it copies.
     package func plan(isDryRun: Bool = false) throws -> ImportPlan {
         let creations = try create(try survey().creations, validateOnly: true)
+        try requireReadyTopics()
         try checkFinishedTopics()
         // The destination checks its level and all permissions of the import, as it does for a new topic.
         let probe = [KafkaConfigSetting(name: ImportMark.failureName, value: "none")]
@@ -29,6 +30,10 @@ extension Importer {
         try checkVisibility(storedTopics: sizes.keys.sorted())
         let groups = try readGroups(ofTopics: Set(planned.map(\.name) + finishedTopics.keys)).filter {
             !$0.offsets.isEmpty
+        }
+        for name in try settings.groups.plainNames()
+        where !groups.contains(where: { NameSelection.isMatch($0.name, name) }) {
+            onEvent(.warning("the source has no group '\(name)' with offsets in these topics"))
         }
         if isDryRun { try rehearse(planned, groups.filter(\.isSelected)) }
         planned.removeAll { failedTopics.contains($0.name) }
@@ -115,6 +120,10 @@ extension Importer {
         for name in named where refused.contains(name) {
             fail(topic: name, "the source does not let this user describe it; allow that, or use --exclude-topics")
         }
+        for name in try settings.topics.plainNames()
+        where !visible.keys.contains(where: { NameSelection.isMatch($0, name) }) {
+            fail(topic: name, "the source has no such topic")
+        }
         for probe in probes where refused.contains(probe.name) { failAsHidden("topics", probe.prefix) }
 
         let groupProbes = try settings.groups.probes()
@@ -147,7 +156,7 @@ extension Importer {
             return try source.fetch(Dictionary(uniqueKeysWithValues: places), maximumBytes: 1, wait: .zero)
         }
         for key in firsts {
-            if let error = fetches[key]?.error { fail(topic: key.topic, error.description) }
+            if let error = fetches[key]?.error { fail(topic: key.topic, error.withReadHint) }
         }
         let copiedEnds = try destination.offsets(of: partitions.map(\.copyKey), at: OffsetLookup.latest)
         for partition in partitions {
@@ -160,7 +169,7 @@ extension Importer {
             }
         }
         for (name, error) in try destination.refusals(ofCommitsBy: groups, prefix: settings.prefix) {
-            fail("group '\(name)': \(error)")
+            fail("group '\(name)': \(error.withReadHint)")
         }
     }
 }
@@ -196,5 +205,11 @@ extension ImportCluster {
         let responses = try callEach("describing groups", requests) { (_: DescribeGroupsResponse) in }
         return try zip(names, responses).filter { try $1.get().groups.first?.errorCode == .groupAuthorizationFailed }
             .map(\.0)
+    }
+}
+
+extension HoldfastError {
+    fileprivate var withReadHint: String {
+        description + (code == .notAuthorized ? "; that needs the permission Read" : "")
     }
 }

@@ -28,27 +28,43 @@ package struct NameSelection {
     /// Names that the user has spelled out.
     package func plainNames() throws -> [String] { try names.filter(contains) }
 
+    /// Whether `name` matches one of the `plainNames`, in which a dot may stand for any character.
+    static func isMatch(_ name: String, _ plain: String) -> Bool {
+        name.utf8.elementsEqual(plain.utf8) { $0 == $1 || $1 == UInt8(ascii: ".") }
+    }
+
+    /// Returns `pattern` with its commas as separators of alternatives, as in `orders,payments`.
+    package static func splittingAtCommas(_ pattern: String) -> String {
+        split(pattern[...], at: ",").parts.map { $0.drop { $0 == " " } }.joined(separator: "|")
+    }
+
     /// For each alternative that is no plain name, its prefix and a name with this prefix that nobody uses.
     package func probes() throws -> [(prefix: String, name: String)] {
         try prefixes.map { ($0, $0 + "holdfast-import-probe") }.filter { try !excludes($0.name) }
     }
 
-    private static func alternatives(of pattern: Substring) -> [Substring] {
+    /// Splits at the separators outside of all brackets. `groups` counts the outermost parentheses.
+    private static func split(_ pattern: Substring, at separator: Character) -> (parts: [Substring], groups: Int) {
         var depth = 0
         var isEscaped = false
-        var closings = 0
+        var groups = 0
         let parts = pattern.split(omittingEmptySubsequences: false) { character in
             defer { isEscaped = !isEscaped && character == "\\" }
             if isEscaped { return false }
-            if "([".contains(character) { depth += 1 }
-            if ")]".contains(character) { depth -= 1 }
-            if character == ")", depth == 0 { closings += 1 }
-            return character == "|" && depth == 0
+            if "([{".contains(character) { depth += 1 }
+            if ")]}".contains(character) { depth -= 1 }
+            if character == ")", depth == 0 { groups += 1 }
+            return character == separator && depth == 0
         }
+        return (parts, groups)
+    }
+
+    private static func alternatives(of pattern: Substring) -> [Substring] {
+        let (parts, groups) = split(pattern, at: "|")
         if parts.count > 1 { return parts.flatMap(alternatives) }
         var inner = pattern.dropFirst(pattern.hasPrefix("^") ? 1 : 0)
         if inner.hasSuffix("$"), !inner.hasSuffix("\\$") { inner.removeLast() }
-        guard closings == 1, inner.hasPrefix("("), inner.hasSuffix(")") else { return [inner] }
+        guard groups == 1, inner.hasPrefix("("), inner.hasSuffix(")") else { return [inner] }
         return alternatives(of: inner.dropFirst(inner.hasPrefix("(?:") ? 3 : 1).dropLast())
     }
 

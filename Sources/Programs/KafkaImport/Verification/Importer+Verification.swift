@@ -59,9 +59,16 @@ extension Importer {
         let readings = try validated(
             wanted.compactMap { one in value(originals[one.key], for: one).map { (one, $0) } }
                 .filter { !$0.records.batches.isEmpty })
-        let places = readings.map { ($0.copyKey, ($0.check.position, $1.byteCount + 4096)) }
+        let places = readings.map { partition, records in
+            // After a compaction of the source, the copy has more bytes for the same offsets.
+            let position = partition.check.position
+            let isDense =
+                records.batches.reduce(0) { $0 + Int64($1.header.recordCount) } >= (records.end - position) / 2
+            return (partition.copyKey, (position, isDense ? records.byteCount + 4096 : max(share, records.byteCount)))
+        }
         let copies = try destination.fetch(
-            Dictionary(uniqueKeysWithValues: places), maximumBytes: places.reduce(0) { $0 + $1.1.1 },
+            Dictionary(uniqueKeysWithValues: places),
+            maximumBytes: readings.reduce(Self.fetchBytes) { $0 + $1.records.byteCount },
             wait: destination.engine.slowFetchWait)
         var hasCompared = false
         for (partition, original) in readings where partition.step != .stopped {
@@ -111,8 +118,9 @@ extension Importer {
         }
         let answers = try source.ends(ofEpochs: anchors.mapValues(\.epoch))
         return readings.filter { partition, _ in
-            // Without the request, only the overlap of the rounds shows a truncation.
-            if let anchor = anchors[partition.key], answers[partition.key]?.error?.code != .unsupported {
+            // Some sources lack the request, or allow it only to brokers. The overlap of the rounds must do there.
+            let code = answers[partition.key]?.error?.code
+            if let anchor = anchors[partition.key], code != .unsupported, code != .notAuthorized {
                 guard let found = value(answers[partition.key], for: partition) else { return false }
                 guard found.leaderEpoch == anchor.epoch, found.endOffset >= anchor.offset else {
                     partition.check.onDiverged()

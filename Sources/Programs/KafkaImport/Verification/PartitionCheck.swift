@@ -18,6 +18,8 @@ package struct PartitionCheck {
         package var isCompacted = false
         /// Whether an offset that neither side has can have been a tombstone.
         package var mayHideTombstones = true
+        /// Whether a transaction begins with an offset that no fetch returns, as in Redpanda.
+        package var hasFences = false
 
         package init() {}
     }
@@ -89,7 +91,8 @@ package struct PartitionCheck {
     package mutating func compare(source: FetchedRecords, copy: FetchedRecords, _ rules: Rules) throws {
         let end = min(source.end, copy.end)
         guard end > position else { return }
-        var comparison = RecordComparison(source: source, copy: copy, offsets: position..<end)
+        var comparison = RecordComparison(
+            source: source, copy: copy, offsets: position..<end, hasFences: rules.hasFences)
         keys.isCompacted = rules.isCompacted
         try comparison.run(noting: &keys)
         // Compaction removes a record only for the sake of a later one that is stable.

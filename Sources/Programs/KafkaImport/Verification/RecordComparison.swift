@@ -69,16 +69,18 @@ struct RecordComparison {
 
     private var source: Cursor, copy: Cursor
     private let offsets: Range<Int64>
+    private let hasFences: Bool
     /// Offset after the last one that either side has a record or a marker for.
     private var next: Int64
     /// End of the last offsets for which neither side has a record or a marker; nil if there are none.
     private(set) var gapEnd: Int64?
 
-    init(source: FetchedRecords, copy: FetchedRecords, offsets: Range<Int64>) {
+    init(source: FetchedRecords, copy: FetchedRecords, offsets: Range<Int64>, hasFences: Bool) {
         // An empty batch only stands for a gap.
         self.source = Cursor(source.batches.filter { $0.header.recordCount > 0 })
         self.copy = Cursor(copy.batches.filter { !$0.isHidden })
         self.offsets = offsets
+        self.hasFences = hasFences
         next = offsets.lowerBound
     }
 
@@ -99,6 +101,7 @@ struct RecordComparison {
 
     private mutating func takeBatchOfSource(_ batch: FetchedRecords.Batch, hasKeys: Bool) throws {
         let header = batch.header
+        if hasFences, header.isTransactional, header.baseOffset - 1 == next { next = header.baseOffset }
         if batch.isHidden {
             if copy.offset <= header.lastOffset { throw Difference.otherRecord(offset: copy.offset) }
         } else {

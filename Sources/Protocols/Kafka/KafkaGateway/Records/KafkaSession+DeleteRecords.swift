@@ -76,7 +76,12 @@ private struct RecordDeletion {
         guard let topic, index >= 0, Int(index) < topic.partitions.count else {
             return .ready(.init(failing: index, .unknownTopicOrPartition))
         }
-        if let checkpoint = requested.checkpoint { return step(storing: checkpoint, in: index, of: topic) }
+        if let checkpoint = requested.checkpoint {
+            guard TopicID(checkpoint.topicId) == topic.id, topic.settings.isImporting else {
+                return .ready(.init(failing: index, .unknownTopicId))
+            }
+            if checkpoint.offset >= 0 { return step(storing: checkpoint, in: index, of: topic) }
+        }
         // As in Kafka, records of a topic that is only compacted cannot be deleted. A topic that is being imported is
         // exempt, so that its log start can follow the source cluster's.
         if topic.settings.compacts, !topic.settings.deletesOldRecords, !topic.settings.isImporting {
@@ -97,10 +102,9 @@ private struct RecordDeletion {
     /// Lets up to 512 checkpoints share a command.
     private mutating func step(storing given: DeleteRecordsRequest.Checkpoint, in index: Int32, of topic: Topic) -> Step
     {
-        guard TopicID(given.topicId) == topic.id else { return .ready(.init(failing: index, .unknownTopicId)) }
         let key = PartitionKey(topic: topic.number, partition: UInt32(index))
         var checkpoints = [
-            ImportCheckpoint(key: key, verifiedEnd: max(given.offset, 0), sourceEpoch: given.leaderEpoch)
+            ImportCheckpoint(key: key, verifiedEnd: given.offset, sourceEpoch: given.leaderEpoch)
         ]
         if case .records(.checkpointImport(let earlier))? = commands.last, earlier.count < 512 {
             commands.removeLast()

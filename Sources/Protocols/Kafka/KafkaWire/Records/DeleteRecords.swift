@@ -22,7 +22,7 @@ package struct DeleteRecordsRequest: KafkaRequestBody {
         package var partitionIndex: Int32 = 0
         /// First offset to keep; -1 deletes all committed records.
         package var offset: Int64 = 0
-        /// If set, nothing is deleted, and this is stored instead. It is a tagged field that only Holdfast has.
+        /// Set by an import, whose request must have no effect after the cutover. Only Holdfast has this tagged field.
         package var checkpoint: Checkpoint?
 
         package init() {}
@@ -42,7 +42,8 @@ package struct DeleteRecordsRequest: KafkaRequestBody {
     /// Offset up to which an import has verified a partition, and the source's leader epoch there.
     package struct Checkpoint: KafkaStructure {
         package var topicId = KafkaUUID.zero
-        package var offset: Int64 = 0
+        /// -1 if the request deletes records. Otherwise it only stores this checkpoint.
+        package var offset: Int64 = -1
         package var leaderEpoch: Int32 = -1
 
         package init() {}
