@@ -17,6 +17,8 @@ package struct RetentionOutlook {
     var nearEnd: Int64 = 0
     var steps: [Step] = []
 
+    package init(dueEnd: Int64 = 0) { self.dueEnd = dueEnd }
+
     /// Whether any record from `offset` on is due or near.
     package func concernsRecords(from offset: Int64) -> Bool { max(dueEnd, nearEnd) > offset }
 
