@@ -98,6 +98,10 @@ final class ImportCluster {
         for (call, response) in zip(calls, responses) {
             let values = response.map(read)
             for key in call.1 {
+                if call.0 < 0 {
+                    found[key] = .failure(.temporary("\(title): \(key.name) has no leader"))
+                    continue
+                }
                 found[key] = values.flatMap {
                     ($0[key] ?? .failure(.timedOut("\(operation) of \(key.name)", cause: nil))).mapError {
                         $0.prefixed(title)

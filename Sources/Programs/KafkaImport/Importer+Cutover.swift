@@ -27,7 +27,7 @@ extension Importer {
         let starts = try source.offsets(of: partitions.map(\.key), at: OffsetLookup.earliest)
         try deleteRecords(before: partitions.map { ($0, starts[$0.key] ?? 0) })
         try compare(starts: starts, ends: state.ends)
-        try copyOffsets(of: skippingFinishedRecords(of: state.groups, ends: state.ends), .cutover)
+        try copyOffsets(of: try skippingFinishedRecords(of: state.groups, ends: state.ends), .cutover)
         try warnOfExtraOffsets(beside: state.groups)
         // The steps since the last look may have taken long.
         guard try survey().isEmpty, partitions.allSatisfy({ state.ends[$0.key] != nil }) else {
@@ -82,14 +82,20 @@ extension Importer {
         try requireNoFailure()
         if finishedTopics.isEmpty { return 0 }
         let names = Set(finishedTopics.keys)
+        // A group is missing from the list while its coordinator moves.
+        let earlier = try readGroups(ofTopics: names, stableIn: finishedKeys).filter(\.isSelected)
+        try source.pause(for: settings.quietTime)
+        try requireCoordinators()
         let groups = try readGroups(ofTopics: names, stableIn: finishedKeys).filter(\.isSelected)
+        try requireNoFailure()
+        let moving = Self.movedGroups(from: earlier, to: groups).map { "group '\($0)' is still committing offsets" }
         let reasons =
             try activeMembers(of: groups, reading: names)
-            + groups.filter(\.isUnstable).map { "group '\($0.name)' has offsets in an open transaction" }
+            + groups.filter(\.isUnstable).map { "group '\($0.name)' has offsets in an open transaction" } + moving
         if !reasons.isEmpty { throw ImportError(reasons) }
         let ends = try checkFinishedTopics()
         try requireNoFailure()
-        let count = try copyOffsets(of: skippingFinishedRecords(of: groups, ends: ends), .afterCutover)
+        let count = try copyOffsets(of: try skippingFinishedRecords(of: groups, ends: ends), .afterCutover)
         try requireNoFailure()
         return count
     }
@@ -112,7 +118,9 @@ extension Importer {
         let state = SourceState(
             ends: try source.offsets(of: keys, at: OffsetLookup.latest),
             groups: try readGroups(ofTopics: Set(topics.keys), stableIn: keys).filter(\.isSelected))
+        try requireNoFailure()
         guard let earlier else { return state }
+        try requireCoordinators()
         let growing = keys.filter { state.ends[$0] != earlier.ends[$0] }
         var reasons = growing.runs(by: \.topic).map { run in
             "topic '\(run[0].topic)' is still growing, in partition \(run.map { "\($0.partition)" }.summary)"
@@ -120,16 +128,20 @@ extension Importer {
         reasons += try openTransactions(in: keys.filter { stable[$0] ?? 0 < earlier.ends[$0] ?? 0 })
         let members = try activeMembers(of: state.groups, reading: Set(topics.keys))
         reasons += members
-        let before = Dictionary(earlier.groups.map { ($0.name, $0.offsets) }) { first, _ in first }
-        for group in state.groups where !members.contains(where: { $0.hasPrefix("group '\(group.name)' ") }) {
-            if group.isUnstable {
-                reasons.append("group '\(group.name)' has offsets in an open transaction")
-            } else if group.offsets != before[group.name] ?? [:] {
-                reasons.append("group '\(group.name)' is still committing offsets")
-            }
+        let unstable = state.groups.filter(\.isUnstable).map(\.name)
+        for name in Set(unstable + Self.movedGroups(from: earlier.groups, to: state.groups)).sorted()
+        where !members.contains(where: { $0.hasPrefix("group '\(name)' ") }) {
+            let problem = unstable.contains(name) ? "has offsets in an open transaction" : "is still committing offsets"
+            reasons.append("group '\(name)' \(problem)")
         }
         if !reasons.isEmpty { throw ImportError(reasons) }
         return state
+    }
+
+    /// Names of the groups whose offsets differ, or that only one of the readings has.
+    private static func movedGroups(from earlier: [SourceGroup], to later: [SourceGroup]) -> [String] {
+        let readings = [earlier, later].map { Dictionary($0.map { ($0.name, $0.offsets) }) { first, _ in first } }
+        return Set(readings.flatMap(\.keys)).sorted().filter { readings[0][$0] ?? [:] != readings[1][$0] ?? [:] }
     }
 
     /// Describes the open transactions in the partitions. They are named as far as the source tells (KIP-664).

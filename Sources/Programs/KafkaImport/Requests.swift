@@ -98,6 +98,7 @@ extension Dictionary {
 }
 
 extension Result {
+    var failure: Failure? { if case .failure(let error) = self { error } else { nil } }
     var value: Success? { if case .success(let value) = self { value } else { nil } }
 }
 

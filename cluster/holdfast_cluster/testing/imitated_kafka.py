@@ -22,6 +22,7 @@ from holdfast_cluster.wire import (
     string,
 )
 
+NO_COORDINATOR = 15
 NULL = struct.pack(">h", -1)
 
 
@@ -88,6 +89,8 @@ class ImitatedKafka:
         # Committed offsets, by group and topic.
         self.groups: dict[str, dict[str, int]] = {}
         self.lists_groups = True
+        # A broker whose groups have no coordinator.
+        self.offline: int | None = None
         self.lock = threading.Condition()
         self._apis: dict[int, tuple[int, Callable[[Reader, int], bytes]]] = {
             1: (5, self._fetch),
@@ -196,11 +199,12 @@ class ImitatedKafka:
         return sum(group.encode()) % len(self._servers)
 
     def _list_groups(self, _: Reader, broker: int) -> bytes:
-        names = [name for name in self.groups if self.lists_groups and self._broker_of(name) == broker]
+        names = [name for name in self.groups if self.lists_groups and self._broker_of(name) == broker != self.offline]
         return pack("h", 0) + array(string(name) + string("consumer") for name in names)
 
     def _coordinator(self, request: Reader, _: int) -> bytes:
-        return pack("h", 0) + self._address(self._broker_of(request.string() or ""))
+        broker = self._broker_of(request.string() or "")
+        return pack("h", NO_COORDINATOR if broker == self.offline else 0) + self._address(broker)
 
     def _committed(self, request: Reader, _: int) -> bytes:
         offsets = self.groups.get(request.string() or "", {}).items()

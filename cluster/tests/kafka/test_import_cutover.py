@@ -23,6 +23,7 @@ from holdfast_cluster.testing.importing import (
 )
 from holdfast_cluster.testing.topics import create
 from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection
 
 
 def admin(cluster):
@@ -43,6 +44,10 @@ def pair(new_cluster):
 
 @pytest.mark.essential
 def test_the_cutover_deletes_no_unread_record_and_ages_count_on(pair):
+    def start(topic):
+        with Connection(destination.leader().kafka_port) as link:
+            return link.list_offset(topic, 0, -2)[2]
+
     source, destination = pair
     fill(source, "sized", 500, retention_ms="-1", retention_bytes="1000")
     fill(source, "behind", retention_ms="3600000")
@@ -51,10 +56,10 @@ def test_the_cutover_deletes_no_unread_record_and_ages_count_on(pair):
     (plan,) = run_import(source, destination, "--finish").of_kind("plan")
     assert "the records of behind, visits that are older" in plan["changes"][0]
     # Retention has visited the topics in the order of their names.
-    wait_until(lambda: contents(destination, "visits")[0][0] == 10, SECONDS, "the expiry")
-    assert [contents(destination, name)[0][0] for name in ("behind", "sized")] == [4, 0]
+    wait_until(lambda: start("visits") == 10, SECONDS, "the expiry")
+    assert [start(name) for name in ("behind", "sized")] == [4, 0]
     commit(destination, "nightly", "behind", 10)
-    wait_until(lambda: contents(destination, "behind")[0][0] == 10, SECONDS, "the expiry of what is read")
+    wait_until(lambda: start("behind") == 10, SECONDS, "the expiry of what is read")
 
 
 @pytest.mark.essential
@@ -67,7 +72,8 @@ def test_a_share_group_gets_its_backlog(pair):
         member.share_fetch()
         assert member.acknowledge((0, 6, [ACCEPT])) == 0
         member.heartbeat(-1)
-    run_import(source, destination, "--finish")
+    (plan,) = run_import(source, destination, "--finish").of_kind("plan")
+    assert plan["changes"] == ["run 'holdfast group configure workers share.auto.offset.reset=earliest'"]
     command(source, "group", "reset-offsets", "workers", "--topic", "jobs", "--to", "9", "--yes")
     assert "jobs-0 (7 in Holdfast, 9 in the source)" in run_import(source, destination, "--finish", code=1).text
     command(destination, "group", "reset-offsets", "workers", "--topic", "jobs", "--to", "12", "--yes")

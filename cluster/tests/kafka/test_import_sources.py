@@ -95,6 +95,16 @@ def test_an_unclean_election_fails_the_topic_for_good(destination, is_running):
             assert "--abandon --topics events" in run_import(source, destination, *flags, code=1).text
 
 
+def test_a_missing_coordinator_holds_up_the_cutover(destination):
+    with ImitatedKafka(brokers=3) as source:
+        source.logs["orders"] = filled(5)
+        source.groups, source.offline = {name: {"orders": 3} for name in "abc"}, 2
+        assert (
+            "__consumer_offsets has no leader"
+            in run_import(source, destination, "--finish", "--timeout=2s", code=1).text
+        )
+
+
 def test_the_groups_of_event_hubs_must_be_named(destination):
     with ImitatedKafka(cluster_id="shop.servicebus.windows.net") as source:
         source.logs["orders"] = filled(5)

@@ -236,7 +236,8 @@ def test_publish_and_take_need_few_log_entries(cluster, cli, amqp, scratch):
     queue = amqp.bound_queue(exchange, "")
     lines = "".join(f"{number}:letter\n" for number in range(600))
     before = cluster.leader().status()["last"]
-    cli("publish", exchange, "--key-separator", ":", stdin=lines)
+    letters = (json.dumps({"key": str(number), "value": "letter"}) for number in range(600))
+    cli("publish", exchange, "--json", stdin="\n".join(letters))
     take = [require_binary(), "queue", "take", queue, "--count=all", "--format=%k:%v\\n"]
     with open(scratch / "saved", "w") as saved:
         subprocess.run([*take, "--bootstrap", cluster.bootstrap], stdout=saved, check=True, timeout=120)

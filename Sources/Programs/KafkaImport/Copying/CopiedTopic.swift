@@ -63,6 +63,9 @@ final class CopiedPartition {
     /// End of the destination, as far as it is acknowledged.
     var copiedEnd: Int64 = 0
 
+    /// Whether the source has once sent no records although it has some, as after a slow read from tiered storage.
+    var isSlow = false
+
     // MARK: Copying
 
     var step = Step.findEnd

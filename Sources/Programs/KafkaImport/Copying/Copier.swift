@@ -16,7 +16,6 @@ final class Copier {
     private static let requestBytes = 1 << 20
     /// Room for the fields of one append in a produce request, in bytes.
     static let overheadBytes = 200
-    private static let idleWait = Duration.milliseconds(250)
 
     private let source: KafkaClient, destination: KafkaClient
     private var partitions: [CopiedPartition] = []
@@ -168,8 +167,8 @@ final class Copier {
         busyBrokers.insert(leader)
         // While nothing is known to be missing, the source collects records for larger appends.
         let isBehind = wanted.contains { $0.position < $0.source?.stableEnd ?? .max }
-        let wait =
-            wanted.contains { $0.position < $0.source?.stableEnd ?? 0 } ? source.engine.slowFetchWait : Self.idleWait
+        let behind = wanted.filter { $0.position < $0.source?.stableEnd ?? 0 }
+        let wait = source.engine.fetchWait(for: behind)
         var request = FetchRequest(
             maxWaitMs: Int32(clamping: wait.wholeMilliseconds), minBytes: isBehind ? 1 : 256 << 10,
             maxBytes: Int32(Self.fetchBytes), isolationLevel: 1)
@@ -195,6 +194,9 @@ final class Copier {
             do throws(HoldfastError) {
                 let response = try result.get()
                 try response.errorCode.checkReading("fetching records")
+                if response.partitions.allSatisfy({ $0.records.count ?? 0 == 0 }) {
+                    for one in behind { one.isSlow = true }
+                }
                 onFetched(response, asked)
                 let throttle = min(.milliseconds(max(response.throttleTimeMs, 0)), source.engine.operationTimeout)
                 for partition in wanted where throttle > .zero { partition.retryAt = now + throttle }

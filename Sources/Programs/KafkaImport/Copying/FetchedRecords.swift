@@ -59,6 +59,11 @@ extension KafkaErrorCode {
 extension ClientEngine {
     /// Longest wait of a fetch for records that exist. In Kafka 3.6 and 3.7, it limits a read from tiered storage.
     var slowFetchWait: Duration { operationTimeout / 2 }
+
+    /// Time for which a fetch may wait. `wanted` are partitions in which the source has records to send.
+    func fetchWait(for wanted: some Sequence<CopiedPartition>) -> Duration {
+        wanted.contains(where: \.isSlow) ? slowFetchWait : .milliseconds(250)
+    }
 }
 
 extension ImportCluster {
@@ -70,7 +75,7 @@ extension ImportCluster {
     {
         try askLeadersOnce("fetching records", about: places.keys.sorted(), wait: wait) { keys in
             var request = FetchRequest(
-                maxWaitMs: Int32(clamping: wait.wholeMilliseconds), minBytes: 1,
+                maxWaitMs: Int32(clamping: wait.wholeMilliseconds), minBytes: wait > .zero ? 1 : 0,
                 maxBytes: Int32(clamping: maximumBytes),
                 isolationLevel: 1)
             for run in keys.runs(by: \.topic) {

@@ -8,8 +8,8 @@ struct GroupOffset: Equatable {
     var metadata: ByteString = ""
     /// Number of the records that a share group of the source has not finished; -1 if unknown (KIP-1226).
     var lag: Int64 = -1
-    /// Whether the source has no start offset for a partition of a share group. Kafka stores none before the first
-    /// acknowledgement there, so any record may be waiting, and `offset` is 0.
+    /// Whether the source has no start offset for a partition of a share group. The group has never
+    /// received a record there, and `offset` is 0.
     var isUnknown = false
 }
 
@@ -41,6 +41,41 @@ extension ImportCluster {
         return try results(of: [()]) { _, done in
             RetryLoop(engine, "listing the groups", attempt: kafka.listGroups, completion: done)
         }[0].get()
+    }
+
+    /// Throws unless each partition of `__consumer_offsets` has a leader, even if the user cannot see that topic.
+    ///
+    /// Kafka chooses a group's partition by Java's hash code of its name. These names have consecutive ones, so they
+    /// reach up to 124 partitions. Kafka has 50 by default.
+    func requireCoordinators(ofGroupsLike name: String) throws {
+        let requests = (0..<UInt8(124)).map { number -> (KafkaClient.Target, any KafkaRequestBody) in
+            let suffix = ByteString([UInt8(ascii: "A") + number / 31, UInt8(ascii: "A") + number % 31])
+            return (.any, FindCoordinatorRequest(coordinatorKeys: ["\(name)\(suffix)"]))
+        }
+        let responses = try callEach("finding the coordinators of all groups", requests) {
+            (response: FindCoordinatorResponse) in
+            for found in response.coordinators where found.errorCode == .coordinatorNotAvailable {
+                throw HoldfastError.temporary("a partition of __consumer_offsets has no leader")
+            }
+        }
+        for response in responses { _ = try response.get() }
+    }
+
+    /// Reads the settings of share groups. Those that the user may not describe are left out.
+    func settings(ofShareGroups names: [String]) throws -> [String: SourceSettings] {
+        let requests = names.map { name -> (KafkaClient.Target, any KafkaRequestBody) in
+            let resource = DescribeConfigsRequest.Resource(
+                resourceType: 32, resourceName: ByteString(name), configurationKeys: nil)
+            return (.controller, DescribeConfigsRequest(resources: [resource]))
+        }
+        let responses = try callEach("reading the settings of a group", requests) { (_: DescribeConfigsResponse) in }
+        var found: [String: SourceSettings] = [:]
+        for (name, response) in zip(names, responses) {
+            if let result = try response.get().results.first, !result.errorCode.isError {
+                found[name] = SourceSettings(result.configs)
+            }
+        }
+        return found
     }
 
     /// Reads all offsets of each group. With `keys`, a consumer group is asked only for those, and for unstable ones.

@@ -23,6 +23,11 @@ extension GroupListing {
 }
 
 extension Importer {
+    /// Throws if the source's list of groups may be incomplete, because a coordinator is missing.
+    func requireCoordinators() throws {
+        if let probe = try settings.groups.probes().first { try source.requireCoordinators(ofGroupsLike: probe.name) }
+    }
+
     /// Reads all groups of the source, with their offsets in the topics `names`.
     /// - Parameter keys: partitions in which to look for unstable offsets. Kafka reports a group's first offset as
     ///   unstable only if the request names the partition.
@@ -54,15 +59,18 @@ extension Importer {
     /// Kafka stores a share group's start offset before it passes the acknowledged records, so it is usually behind.
     /// The lag says how many later records are finished, but not which. They can be skipped only if all are finished.
     /// - Parameter ends: ends of the source's partitions, which must not have changed since the groups were read.
-    func skippingFinishedRecords(of groups: [SourceGroup], ends: [TopicPartition: Int64]) -> [SourceGroup] {
-        groups.map { original in
+    func skippingFinishedRecords(of groups: [SourceGroup], ends: [TopicPartition: Int64]) throws -> [SourceGroup] {
+        let undecided = groups.filter { $0.offsets.values.contains(where: \.isUnknown) }
+        let groupSettings = try source.settings(ofShareGroups: undecided.map(\.name))
+        return groups.map { original in
             var group = original
             var repeated: Int64 = 0
             var unknown: [TopicPartition] = []
             for (key, position) in original.offsets {
                 let end = max(ends[key] ?? 0, position.offset)
-                if position.isUnknown, end > 0 { unknown.append(key) }
-                if position.lag == 0 { group.offsets[key]?.offset = end }
+                let skipsAll = position.isUnknown && groupSettings[group.name]?.startsAtEnd == true
+                if position.isUnknown, end > 0, !skipsAll { unknown.append(key) }
+                if position.lag == 0 || skipsAll { group.offsets[key]?.offset = end }
                 if position.lag > 0 { repeated += max(end - position.offset - position.lag, 0) }
             }
             if repeated > 0 {
@@ -196,12 +204,12 @@ extension Importer {
     func warnOfExtraOffsets(beside groups: [SourceGroup]) throws {
         let originals = Dictionary(groups.map { ($0.name, $0.offsets) }) { first, _ in first }
         let copies = try destination.groups().filter {
-            try sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
+            try $0.protocolType != "share" && sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
         }
-        let stored = try destination.offsets(of: copies.map { ($0.name, $0.protocolType == "share") })
+        let stored = try destination.offsets(of: copies.map { ($0.name, false) })
         for case (let copy, .success(let found)) in zip(copies, stored) {
             let name = sourceName(ofCopy: copy.name) ?? ""
-            let extra = found.offsets.filter { !$0.value.isUnknown }.keys.sorted().filter { key in
+            let extra = found.offsets.keys.sorted().filter { key in
                 guard let topic = sourceName(ofCopy: key.topic), topics[topic] != nil else { return false }
                 return originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
             }

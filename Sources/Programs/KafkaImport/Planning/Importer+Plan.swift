@@ -25,9 +25,15 @@ extension Importer {
         }
         var planned = (resumed + new).sorted { $0.name < $1.name }
         let disks = Result { try source.disks() }
-        if case .failure(let error) = disks, !(error is HoldfastError) { throw error }
+        if let error = disks.failure, !(error is HoldfastError) { throw error }
         let sizes = disks.value?.topicBytes ?? [:]
         try checkVisibility(storedTopics: sizes.keys.sorted())
+        if isDryRun, failures.isEmpty { try requireCoordinators() }
+        if sizes.isEmpty, !planned.isEmpty, failures.isEmpty, (disks.failure as? HoldfastError)?.code != .unsupported {
+            onEvent(
+                .warning(
+                    "without Describe on the source's cluster, a deny rule can hide topics and groups; check the plan"))
+        }
         let groups = try readGroups(ofTopics: Set(planned.map(\.name) + finishedTopics.keys)).filter {
             !$0.offsets.isEmpty
         }
@@ -62,6 +68,13 @@ extension Importer {
             changes.append(
                 "set group.protocol=classic in the Kafka Streams applications \(streams.summary); Holdfast does not "
                     + "support group.protocol=streams")
+        }
+        for (name, found) in try source.settings(ofShareGroups: groups.filter(\.isShared).map(\.name)).sorted(by: {
+            $0.key < $1.key
+        }) {
+            let own = found.all.filter { $0.value.origin == SourceSettings.setForGroup }.map { "\($0)=\($1.value)" }
+            if own.isEmpty { continue }
+            changes.append("run 'holdfast group configure \(name) \(own.sorted().joined(separator: " "))'")
         }
         let limit = planned.isEmpty ? .max : try maximumAppendBytes()
         if case let large = planned.filter({ $0.settings.maximumMessageBytes > limit }).map(\.name), !large.isEmpty {

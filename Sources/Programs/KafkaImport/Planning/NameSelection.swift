@@ -40,7 +40,10 @@ package struct NameSelection {
 
     /// For each alternative that is no plain name, its prefix and a name with this prefix that nobody uses.
     package func probes() throws -> [(prefix: String, name: String)] {
-        try prefixes.map { ($0, $0 + "holdfast-import-probe") }.filter { try !excludes($0.name) }
+        // An exclusion that matches two such different names excludes all.
+        try prefixes.compactMap { prefix in
+            try ["holdfast-import-probe", "Zq7"].map { (prefix, prefix + $0) }.first { try !excludes($0.1) }
+        }
     }
 
     /// Splits at the separators outside of all brackets. `groups` counts the outermost parentheses.

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// The settings of a source's topic, with the names and values that Kafka 4 has for the same behaviour.
+/// The settings of a source's topic or group, with the names and values that Kafka 4 has for the same behaviour.
 package struct SourceSettings {
     package struct Setting {
         package let value: ByteString
@@ -9,7 +9,7 @@ package struct SourceSettings {
         let origin: Int8
     }
 
-    static let setForTopic: Int8 = 1, builtIn: Int8 = 5
+    static let setForTopic: Int8 = 1, builtIn: Int8 = 5, setForGroup: Int8 = 8
     /// Names of the settings that `isCompacted` and `removesTombstones` read.
     static let compactionNames: [ByteString] = ["cleanup.policy", "delete.retention.ms"]
     private static let unlimited: ByteString = "\(Int64.max)"
@@ -45,6 +45,11 @@ package struct SourceSettings {
             ? Self.limit(all["retention.ms"]?.value).flatMap { Int64($0) } : nil
     }
     var maximumMessageBytes: Int { all["max.message.bytes"].flatMap { Int($0.value) } ?? 0 }
+
+    /// For a share group: whether it skips all records of a partition that it has not read yet. Holdfast's never do.
+    var startsAtEnd: Bool {
+        all["share.auto.offset.reset"]?.value == "latest" && !all.keys.contains { $0.hasPrefix("holdfast.") }
+    }
 
     /// Whether records may be in object storage, where DescribeLogDirs does not count them.
     var isTiered: Bool {

@@ -55,7 +55,10 @@ extension Importer {
         let share = max(Self.fetchBytes / wanted.count, 1 << 20)
         let originals = try source.fetch(
             Dictionary(uniqueKeysWithValues: wanted.map { ($0.key, ($0.check.position, share)) }),
-            maximumBytes: Self.fetchBytes, wait: source.engine.slowFetchWait)
+            maximumBytes: Self.fetchBytes, wait: source.engine.fetchWait(for: wanted))
+        if originals.values.allSatisfy({ $0.value?.batches.isEmpty == true }) {
+            for one in wanted { one.isSlow = true }
+        }
         let readings = try validated(
             wanted.compactMap { one in value(originals[one.key], for: one).map { (one, $0) } }
                 .filter { !$0.records.batches.isEmpty })
@@ -69,7 +72,7 @@ extension Importer {
         let copies = try destination.fetch(
             Dictionary(uniqueKeysWithValues: places),
             maximumBytes: readings.reduce(Self.fetchBytes) { $0 + $1.records.byteCount },
-            wait: destination.engine.slowFetchWait)
+            wait: .zero)
         var hasCompared = false
         for (partition, original) in readings where partition.step != .stopped {
             // Another process has deleted records of the copy.

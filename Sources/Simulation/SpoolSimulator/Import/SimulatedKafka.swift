@@ -14,7 +14,7 @@ final class SimulatedKafka {
     static let address = "kafka:9092"
     private static let apis: [ApiKey] = [
         .apiVersions, .metadata, .describeConfigs, .listOffsets, .fetch, .offsetForLeaderEpoch, .listGroups,
-        .describeGroups,
+        .describeGroups, .findCoordinator,
     ]
 
     private(set) var topics: [Topic] = []
@@ -92,6 +92,7 @@ final class SimulatedKafka {
             return response
         case .metadata: return metadata
         case .listGroups: return ListGroupsResponse()
+        case .findCoordinator: return FindCoordinatorResponse()
         case .describeGroups: return DescribeGroupsResponse()
         case .describeConfigs(let request):
             return DescribeConfigsResponse.with { $0.results = request.resources.map { settings(of: $0.resourceName) } }
