@@ -165,7 +165,7 @@ def test_an_import_reads_its_source_with_a_token(cluster, provider, new_cluster,
     file.write_text(provider.token(seconds=600))
     Api(cluster.leader(), provider.token())("/topic/create", name="team-moved", partitions=1)
     source, destination = SimpleNamespace(bootstrap=addresses(cluster, SASL)), new_cluster(nodes=1)
-    flags = ("--topics", "team-moved", "--from-oauth-token-file", file, "--finish")
+    flags = ("--topics", "team-moved", "--exclude-groups", ".*", "--from-oauth-token-file", file, "--finish")
     assert "--from-login" in run_import(source, destination, *flags, "--from-login", "ann", code=2).text
     run_import(source, destination, *flags)
     assert "team-moved" in command(destination, "topic", "list")
