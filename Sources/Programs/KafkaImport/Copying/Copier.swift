@@ -87,7 +87,8 @@ final class Copier {
             } else if case let beyond = own.filter({ $0.step == .findSourceEnd }), !beyond.isEmpty {
                 find(OffsetLookup.latest, of: beyond, at: leader, onSourceEnd)
             } else if unacknowledgedBytes < Self.windowBytes {
-                fetch(own.sorted { ($0.turn, $0.key) < ($1.turn, $1.key) }, from: leader)
+                let ordered = own.sorted { ($0.turn, $0.key) < ($1.turn, $1.key) }
+                fetch(ordered.enoughForOneFetch { ($0.source?.stableEnd ?? 0) - $0.position }, from: leader)
             }
         }
     }

@@ -101,3 +101,20 @@ extension ImportCluster {
         }
     }
 }
+
+extension [CopiedPartition] {
+    /// The first partitions that have enough to fill a response. Naming all of them in each fetch would cost both sides
+    /// more than the records do. Several are always taken, so that one which gets no records holds up no others.
+    func enoughForOneFetch(backlog: (CopiedPartition) -> Int64) -> Self {
+        var offsets: Int64 = 0
+        var behind = 0
+        return Self(
+            prefix { partition in
+                guard behind < 16 || offsets < 20_000 else { return false }
+                let count = Swift.min(backlog(partition), 20_000)
+                if count > 0 { behind += 1 }
+                offsets += Swift.max(count, 0)
+                return true
+            })
+    }
+}

@@ -18,9 +18,13 @@ extension Importer {
         for partition in partitions { beginRound(of: partition) }
         var ready = partitions.filter(\.canBeCompared)
         var hasAdvanced = false
-        while !ready.isEmpty, source.engine.now < deadline, try compareNextRecords(of: withinMemory(ready)) {
-            hasAdvanced = true
-            ready.removeAll { !$0.canBeCompared || $0.checkDelay != nil }
+        while !ready.isEmpty, source.engine.now < deadline {
+            let wanted = next(among: ready)
+            let hasCompared = try compareNextRecords(of: wanted)
+            hasAdvanced = hasAdvanced || hasCompared
+            // Partitions without progress wait for the next call, so that the others get their turn.
+            let stalled = Set(hasCompared ? [] : wanted.map(\.key))
+            ready.removeAll { !$0.canBeCompared || $0.checkDelay != nil || stalled.contains($0.key) }
         }
         // A checkpoint must not pass a difference that is not stored.
         try storeFailures()
@@ -44,9 +48,12 @@ extension Importer {
         partition.check.beginRound(copied: start..<partition.copiedEnd, sourceEnd: bounds.stableEnd)
     }
 
-    /// While the unmatched keys of all partitions fill the memory, only the partition with the most goes on.
-    private func withinMemory(_ ready: [CopiedPartition]) -> [CopiedPartition] {
-        guard ready.reduce(0, { $0 + $1.check.keyCount }) > settings.maximumKeys else { return ready }
+    /// Chooses the partitions for the next fetch. While their unmatched keys fill the memory, only the one with the
+    /// most goes on.
+    private func next(among ready: [CopiedPartition]) -> [CopiedPartition] {
+        guard ready.reduce(0, { $0 + $1.check.keyCount }) > settings.maximumKeys else {
+            return ready.enoughForOneFetch { $0.copiedEnd - $0.check.position }
+        }
         return ready.max { $0.check.keyCount < $1.check.keyCount }.map { [$0] } ?? []
     }
 
