@@ -41,6 +41,7 @@ def stored(request, scratch):
 
 @pytest.fixture
 def stored_bucket(stored):
+    """Name it before `new_cluster`, so that the nodes stop writing before the bucket's folder is deleted."""
     with closing(FolderBucket(stored / "bucket")) as bucket:
         yield bucket
 
@@ -61,7 +62,7 @@ def test_the_files_of_released_formats_are_unchanged():
 
 @pytest.mark.slow(seconds=15)
 @pytest.mark.essential
-def test_the_nodes_and_the_spool_of_a_released_build_are_opened(new_cluster, stored, stored_bucket):
+def test_the_nodes_and_the_spool_of_a_released_build_are_opened(stored, stored_bucket, new_cluster):
     def prepare(cluster):
         cluster.shape.cluster_id = json.loads((stored / "notes.json").read_text())["cluster"]
         for node in cluster.nodes:
@@ -85,7 +86,7 @@ def test_the_nodes_and_the_spool_of_a_released_build_are_opened(new_cluster, sto
 @pytest.mark.slow
 @pytest.mark.essential
 @pytest.mark.parametrize("source", ["backup", "bucket"])
-def test_a_backup_of_a_released_build_is_restored(new_cluster, stored, stored_bucket, source):
+def test_a_backup_of_a_released_build_is_restored(stored, stored_bucket, new_cluster, source):
     backup, *flags = (stored / "backup",) if source == "backup" else (stored_bucket.url_of_bucket, *stored_bucket.flags)
 
     def prepare(cluster):
