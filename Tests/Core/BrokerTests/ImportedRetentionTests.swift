@@ -4,7 +4,7 @@ import Testing
 
 @testable import HoldfastBroker
 
-/// What a topic keeps after its cutover, and what it remembers of its import.
+/// Retention of a topic after its cutover, and the stored state of its import.
 struct ImportedRetentionTests {
     private static let minute: Int64 = 60_000
     private static let cutover = 100 * minute

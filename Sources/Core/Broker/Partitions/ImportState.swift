@@ -15,7 +15,7 @@ package struct ImportCheckpoint: Equatable, Sendable {
     }
 }
 
-/// What a partition remembers of its import.
+/// State of the import into a partition.
 package enum ImportState: Equatable, Sendable {
     /// The import is running. See `ImportCheckpoint`.
     case verified(end: Int64, sourceEpoch: Int32)

@@ -12,7 +12,7 @@ struct SourceGroup: Equatable {
     var offsets: [TopicPartition: GroupOffset] = [:]
     /// Whether an open transaction is about to change one of its offsets (KIP-447).
     var isUnstable = false
-    /// What the user must know if these offsets are copied.
+    /// Warnings that apply if these offsets are copied.
     var warnings: [String] = []
 
     var isShared: Bool { protocolType == "share" }

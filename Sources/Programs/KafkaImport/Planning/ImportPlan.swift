@@ -25,7 +25,7 @@ package struct ImportPlan {
     package var shareGroups: [String] = []
     /// Topics with which the source runs itself. They are left out.
     package var vendorTopics: [String] = []
-    /// What the user must change, so that the applications go on.
+    /// Changes that the user must make, so that the applications go on.
     package var changes: [String] = []
     /// Bytes that each node still has to store; nil if unknown.
     package var neededBytes: Int64?

@@ -61,7 +61,7 @@ extension Importer {
         return plan
     }
 
-    /// What the user must change, so that the applications go on.
+    /// Changes that the user must make, so that the applications go on.
     private func changes(_ planned: [PlannedTopic], _ groups: [SourceGroup]) throws -> [String] {
         var changes: [String] = []
         if case let streams = groups.filter({ $0.protocolType == "streams" }).map(\.name), !streams.isEmpty {

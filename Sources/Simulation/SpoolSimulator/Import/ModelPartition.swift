@@ -178,7 +178,7 @@ package struct ModelPartition {
 }
 
 extension ModelPartition {
-    /// What the source can do to a topic in one run.
+    /// Kinds of changes that the source makes to a topic in one run.
     package struct Habits {
         package let isCompacted: Bool
         package let removesTombstones: Bool, deletesRecords: Bool, electsUncleanly: Bool
