@@ -13,6 +13,8 @@ from holdfast_cluster.testing import stored_cluster
 from holdfast_cluster.testing.backups import SEGMENTS, restore
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.folder_bucket import FolderBucket
+from holdfast_cluster.testing.imitated_kafka import ImitatedKafka, Log
+from holdfast_cluster.testing.importing import contents, run_import
 from holdfast_cluster.testing.stored_state import SERVE, check_state
 
 FORMATS = REPOSITORY / "Tests" / "Formats"
@@ -132,3 +134,19 @@ def test_the_single_node_of_level_1_is_opened(new_cluster, scratch, source):
     # A file that this build could not read would have been made again.
     log = cluster.nodes[0].log.read_text()
     assert "finding=" not in log and "ERROR" not in log, log
+
+
+@pytest.mark.slow
+def test_an_import_from_kafka_waits_for_the_upgrade(scratch, new_cluster):
+    shutil.unpack_archive(FORMATS / "level-1" / "files.tar.xz", scratch)
+    cluster = new_cluster(
+        nodes=1, prepare=lambda made: adopt(made, made.nodes[0], scratch / "data"), serve_options=SERVE
+    )
+    with ImitatedKafka() as source:
+        source.logs["imported"] = Log()
+        source.logs["imported"].append(b"value")
+        for flag in ("--dry-run", "--finish"):
+            assert "holdfast cluster upgrade" in run_import(source, cluster, flag, code=1).text
+        cluster.change("upgrade")
+        run_import(source, cluster, "--finish")
+    assert contents(cluster, "imported")[0][2][0][3] == b"value"
