@@ -28,7 +28,7 @@ extension Importer {
         try deleteRecords(before: partitions.map { ($0, starts[$0.key] ?? 0) })
         try compare(starts: starts, ends: state.ends)
         try copyOffsets(of: try skippingFinishedRecords(of: state.groups, ends: state.ends), .cutover)
-        try warnOfExtraOffsets(beside: state.groups)
+        try removeStaleOffsets(beside: state.groups)
         // The steps since the last look may have taken long.
         guard try survey().isEmpty, partitions.allSatisfy({ state.ends[$0.key] != nil }) else {
             throw ImportError(["the source has got new topics or partitions"])
@@ -255,16 +255,14 @@ extension Importer {
         }
     }
 
-    /// Changes settings of topics in the destination. A setting without a value is removed.
+    /// Changes settings of topics in the destination.
     func configure(_ changes: [(topic: String, settings: [KafkaConfigSetting])], validateOnly: Bool = false) throws
         -> [IncrementalAlterConfigsResponse.Resource]
     {
         let resources = changes.map { change in
             IncrementalAlterConfigsRequest.Resource(
                 resourceType: 2, resourceName: ByteString(change.topic),
-                configs: change.settings.map {
-                    .init(name: $0.name, operation: $0.value == nil ? 1 : 0, value: $0.value)
-                })
+                configs: change.settings.map { .init(name: $0.name, operation: 0, value: $0.value) })
         }
         return try destination.callController(
             "changing the settings of topics", resources,

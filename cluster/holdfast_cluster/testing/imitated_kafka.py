@@ -23,6 +23,7 @@ from holdfast_cluster.wire import (
 )
 
 NO_COORDINATOR = 15
+TOPIC_REFUSED = 29
 NULL = struct.pack(">h", -1)
 
 
@@ -89,6 +90,8 @@ class ImitatedKafka:
         # Committed offsets, by group and topic.
         self.groups: dict[str, dict[str, int]] = {}
         self.lists_groups = True
+        # Deny rules for topics: a name, and whether it is a prefix.
+        self.denied: list[tuple[str, bool]] = []
         # A broker whose groups have no coordinator.
         self.offline: int | None = None
         self.lock = threading.Condition()
@@ -102,6 +105,7 @@ class ImitatedKafka:
             16: (0, self._list_groups),
             17: (1, lambda *_: pack("h", 0) + array([string("PLAIN")])),
             23: (3, self._end_of_epoch),
+            29: (1, self._deny_rules),
             32: (1, self._settings),
             36: (0, lambda *_: pack("hhi", 0, -1, 0)),
         }
@@ -149,14 +153,25 @@ class ImitatedKafka:
 
     def _metadata(self, request: Reader, _: int) -> bytes:
         def topic(name: str) -> bytes:
+            if self._is_denied(name):
+                return pack("h", TOPIC_REFUSED) + string(name) + b"\0" + array([])
             logs = [self.logs[name]] if name in self.logs else []
             partitions = array(pack("hiiiiii", 0, 0, 0, log.epoch, 0, 0, 0) for log in logs)
             return pack("h", 0 if logs else UNKNOWN_TOPIC_OR_PARTITION) + string(name) + b"\0" + partitions
 
         count = request.take("i")
-        names = list(self.logs) if count < 0 else [request.string() or "" for _ in range(count)]
+        visible = [name for name in self.logs if not self._is_denied(name)]
+        names = visible if count < 0 else [request.string() or "" for _ in range(count)]
         brokers = array(self._address(broker) + NULL for broker in range(len(self._servers)))
         return pack("i", 0) + brokers + string(self.cluster_id) + pack("i", 0) + array(map(topic, names))
+
+    def _is_denied(self, topic: str) -> bool:
+        return any(topic.startswith(name) if is_prefix else topic == name for name, is_prefix in self.denied)
+
+    def _deny_rules(self, _: Reader, __: int) -> bytes:
+        rule = array([string("User:*") + string("*") + pack("bb", 2, 2)])
+        resources = (pack("b", 2) + string(name) + pack("b", 3 + is_prefix) + rule for name, is_prefix in self.denied)
+        return pack("ih", 0, 0) + NULL + array(resources)
 
     def _for_partitions(self, request: Reader, layout: str, respond: Callable[..., bytes]) -> bytes:
         """Responds for each partition of the request. `layout` has the fields after its index."""

@@ -227,7 +227,8 @@ def test_a_group_that_has_read_ahead_in_the_copy_needs_a_decision(new_cluster):
     refusal = run_import(source, destination, "--finish", code=1).text
     assert "orders-0 (3 in Holdfast, 2 in the source)" in refusal
     command(destination, *re.findall("'holdfast (group .*?)'", refusal)[0].split())
-    assert "group 'deleted' has offsets only in Holdfast" in run_import(source, destination, "--finish").text
+    run_import(source, destination, "--finish")
+    assert committed(destination, "deleted", "orders")[0] < 0, "the group starts as it would in the source"
     assert committed(destination, "trial", "orders")[0] == 2
 
 
@@ -276,6 +277,7 @@ def test_both_sides_take_tls_and_sasl_and_the_source_only_read_permissions(new_c
     for operation in ("read", "describe-configs"):
         allow(source, "--user", "reader", "--operation", operation, "--topic", "*")
     allow(source, "--user", "reader", "--operation", "describe", "--group", "*")
+    allow(source, "--user", "reader", "--operation", "describe", "--cluster")
     for resource in ("--topic", "--group"):
         allow(destination, "--user", "mover", "--operation", "all", resource, "*")
     sides = (

@@ -222,3 +222,10 @@ def test_a_dry_run_fails_for_each_missing_permission(new_cluster, certificates, 
     assert [cluster.leader().status()["last"] for cluster in (source, destination)] == last
     run_import(*sides, *login, "--finish", *named)
     assert committed(destination, "billing", "orders")[0] == 4
+
+    grant(source, "read describe-configs", "--topic", "*")
+    grant(source, "describe", "--group", "*")
+    grant(source, "describe", "--topic", "secret", "--deny")
+    assert "a deny rule may hide topics or groups" in refusal()
+    grant(source, "describe", "--cluster")
+    assert "topic 'secret': the source does not let this user describe it" in refusal()

@@ -112,3 +112,13 @@ def test_the_groups_of_event_hubs_must_be_named(destination):
         assert "name each one" in run_import(source, destination, "--dry-run", code=1).text
         run_import(source, destination, "--finish", "--groups", "billing.v1|unused")
     assert committed(destination, "billing.v1", "orders")[0] == 3
+
+
+def test_a_deny_rule_of_a_source_without_disks_is_noticed(destination):
+    with ImitatedKafka() as source:
+        source.logs = {name: filled(1) for name in ("orders", "salaries", "audit-eu")}
+        source.denied = [("salaries", False), ("audit-", True)]
+        refusal = run_import(source, destination, "--dry-run", code=1).text
+        assert "topic 'salaries': the source does not let" in refusal and "that begin with 'audit-'" in refusal
+        run_import(source, destination, "--finish", "--exclude-topics", "salaries|audit-.*")
+    assert values(destination, "orders") == source.logs["orders"].values

@@ -169,6 +169,23 @@ extension ImportCluster {
         }.map(\.error)
     }
 
+    /// Removes offsets of consumer groups. Returns the error of each removal, or nil.
+    func removeOffsets(_ removals: [(group: String, keys: [TopicPartition])]) throws -> [HoldfastError?] {
+        let requests = removals.map { removal -> (KafkaClient.Target, any KafkaRequestBody) in
+            let request = OffsetDeleteRequest.with {
+                $0.groupId = ByteString(removal.group)
+                $0.topics = removal.keys.runs(by: \.topic).map {
+                    .init(name: ByteString($0[0].topic), partitions: $0.map(\.partition))
+                }
+            }
+            return (.controller, request)
+        }
+        return try callEach("removing the offsets of a group", requests) { (response: OffsetDeleteResponse) in
+            let codes = [response.errorCode] + response.topics.flatMap(\.partitions).map(\.errorCode)
+            for code in codes where code != .groupIdNotFound { try code.check("removing its offsets") }
+        }.map(\.error)
+    }
+
     private static func checkReset(_ response: AlterShareGroupOffsetsResponse, _: RetryLoop) throws {
         try response.errorCode.check("setting its start offsets", response.errorMessage)
         for partition in response.topics.flatMap(\.partitions) where partition.partitionIndex >= 0 {

@@ -199,23 +199,47 @@ extension Importer {
             + "'holdfast group reset-offsets \(group) \(target)', and run this command again"
     }
 
-    /// Warns of selected groups that have an offset in the destination but none in the source, which may have deleted
-    /// the offset after it was copied.
-    func warnOfExtraOffsets(beside groups: [SourceGroup]) throws {
+    /// Removes the copied offsets that the source has deleted since, so that their groups start as they would there.
+    func removeStaleOffsets(beside groups: [SourceGroup]) throws {
         let originals = Dictionary(groups.map { ($0.name, $0.offsets) }) { first, _ in first }
         let copies = try destination.groups().filter {
-            try $0.protocolType != "share" && sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
-        }
-        let stored = try destination.offsets(of: copies.map { ($0.name, false) })
-        for case (let copy, .success(let found)) in zip(copies, stored) {
+            try sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
+        }.map { (name: $0.name, isShared: $0.protocolType == "share") }
+        var removals: [(group: String, keys: [TopicPartition])] = []
+        for (copy, result) in zip(copies, try destination.offsets(of: copies, showsCopies: true)) {
             let name = sourceName(ofCopy: copy.name) ?? ""
+            if let error = result.error, !error.isRetriable {
+                fail("group '\(name)': \(error)")
+                continue
+            }
+            let found = try result.get()
             let extra = found.offsets.keys.sorted().filter { key in
                 guard let topic = sourceName(ofCopy: key.topic), topics[topic] != nil else { return false }
-                return originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
+                return found.offsets[key]?.isUnknown == false
+                    && originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
             }
-            if extra.isEmpty { continue }
-            let text = "group '\(name)' has offsets only in Holdfast, and goes on at them: \(extra.map(\.name).summary)"
-            onEvent(.warning(text + ". If it must start elsewhere, run 'holdfast group reset-offsets'"))
+            let stale = extra.filter(found.copied.contains)
+            if case let own = extra.filter({ !found.copied.contains($0) }), !own.isEmpty {
+                let text = "group '\(name)' has read only in Holdfast, and goes on there: \(own.map(\.name).summary)"
+                onEvent(.warning(text + ". If it must start elsewhere, run 'holdfast group reset-offsets'"))
+            }
+            if !copy.isShared {
+                removals += stale.parts.map { (copy.name, $0) }
+            } else if !stale.isEmpty {
+                // An operator's reset of a share group looks like the import's.
+                failAsStale(copy.name, stale, cause: "")
+            }
         }
+        for case (let removal, let error?) in zip(removals, try destination.removeOffsets(removals)) {
+            if error.isRetriable { throw error }
+            failAsStale(removal.group, removal.keys, cause: " (\(error))")
+        }
+    }
+
+    private func failAsStale(_ copy: String, _ keys: [TopicPartition], cause: String) {
+        let name = sourceName(ofCopy: copy) ?? ""
+        fail(
+            "group '\(name)' has offsets in \(keys.map(\.name).summary) that the source does not have\(cause). Run "
+                + "'holdfast group delete \(copy)', or keep them with --exclude-groups '\(name)'")
     }
 }

@@ -29,11 +29,6 @@ extension Importer {
         let sizes = disks.value?.topicBytes ?? [:]
         try checkVisibility(storedTopics: sizes.keys.sorted())
         if isDryRun, failures.isEmpty { try requireCoordinators() }
-        if sizes.isEmpty, !planned.isEmpty, failures.isEmpty, (disks.failure as? HoldfastError)?.code != .unsupported {
-            onEvent(
-                .warning(
-                    "without Describe on the source's cluster, a deny rule can hide topics and groups; check the plan"))
-        }
         let groups = try readGroups(ofTopics: Set(planned.map(\.name) + finishedTopics.keys)).filter {
             !$0.offsets.isEmpty
         }
@@ -120,42 +115,6 @@ extension Importer {
             \.[0].topic)
     }
 
-    // MARK: Visibility
-
-    /// Fails if the source may be hiding topics or groups of the selection from this user.
-    /// - Parameter storedTopics: topics from DescribeLogDirs, which needs `Describe` on the cluster, and hides nothing.
-    private func checkVisibility(storedTopics: [String]) throws {
-        let visible = try source.topics()
-        let probes = try settings.topics.probes()
-        let named = try (settings.topics.plainNames() + storedTopics.filter { !$0.hasPrefix("__") })
-            .filter { try visible[$0] == nil && isWanted($0) }
-        let refused = try source.refusedTopics(among: Set(named + probes.map(\.name)).sorted())
-        for name in named where refused.contains(name) {
-            fail(topic: name, "the source does not let this user describe it; allow that, or use --exclude-topics")
-        }
-        for name in try settings.topics.plainNames()
-        where !visible.keys.contains(where: { NameSelection.isMatch($0, name) }) {
-            fail(topic: name, "the source has no such topic")
-        }
-        for probe in probes where refused.contains(probe.name) { failAsHidden("topics", probe.prefix) }
-
-        let groupProbes = try settings.groups.probes()
-        if source.engine.clusterID?.split(separator: ".").contains("servicebus") == true, !groupProbes.isEmpty {
-            fail("Azure Event Hubs lists no group whose consumers have stopped; name each one, as in --groups 'a|b'")
-        }
-        // With `Describe` on the cluster, all groups are listed.
-        guard storedTopics.isEmpty else { return }
-        let hidden = try source.refusedGroups(among: groupProbes.map(\.name))
-        for probe in groupProbes where hidden.contains(probe.name) { failAsHidden("groups", probe.prefix) }
-    }
-
-    private func failAsHidden(_ kind: String, _ prefix: String) {
-        let which = prefix.isEmpty ? kind : "\(kind) that begin with '\(prefix)'"
-        fail(
-            "the source does not let this user describe all \(which), so some may be hidden. Allow Describe on them, "
-                + "or name each one, as in --\(kind) 'a|b'")
-    }
-
     // MARK: Rehearsal
 
     /// Tries the permissions that copying needs, with requests that change nothing.
@@ -196,29 +155,6 @@ struct PlannedTopic {
     var isResumed = false
 
     var keys: [TopicPartition] { (0..<Int32(clamping: partitions)).map { TopicPartition(topic: name, partition: $0) } }
-}
-
-extension ImportCluster {
-    /// Returns those of the topics that the user may not describe. Kafka checks that before it looks for a topic.
-    fileprivate func refusedTopics(among names: [String]) throws -> Set<String> {
-        let requests = names.parts.map { part -> (KafkaClient.Target, any KafkaRequestBody) in
-            (
-                .controller,
-                MetadataRequest(topics: part.map { .init(name: ByteString($0)) }, allowAutoTopicCreation: false)
-            )
-        }
-        let responses = try callEach("describing topics", requests) { (_: MetadataResponse) in }
-        let refused = try responses.flatMap { try $0.get().topics }.filter { $0.errorCode == .topicAuthorizationFailed }
-        return Set(refused.compactMap { $0.name?.isPossibleTopic == true ? $0.name?.description : nil })
-    }
-
-    /// Returns those of the groups that the user may not describe. Any broker says so, not only the coordinator.
-    fileprivate func refusedGroups(among names: [String]) throws -> [String] {
-        let requests = names.map { (KafkaClient.Target.controller, DescribeGroupsRequest(groups: [ByteString($0)])) }
-        let responses = try callEach("describing groups", requests) { (_: DescribeGroupsResponse) in }
-        return try zip(names, responses).filter { try $1.get().groups.first?.errorCode == .groupAuthorizationFailed }
-            .map(\.0)
-    }
 }
 
 extension HoldfastError {

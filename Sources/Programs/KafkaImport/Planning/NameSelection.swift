@@ -3,6 +3,8 @@
 /// Kafka leaves out of its lists what a user may not see. So the import also asks for names that the pattern implies,
 /// and a refusal shows that something may be hidden.
 package struct NameSelection {
+    static let probeName: String = "holdfast-import-probe"
+
     private let includes: (String) throws -> Bool
     private let excludes: (String) throws -> Bool
     /// Alternatives of the pattern that are plain names, as in `orders|payments.v1`.
@@ -42,7 +44,7 @@ package struct NameSelection {
     package func probes() throws -> [(prefix: String, name: String)] {
         // An exclusion that matches two such different names excludes all.
         try prefixes.compactMap { prefix in
-            try ["holdfast-import-probe", "Zq7"].map { (prefix, prefix + $0) }.first { try !excludes($0.1) }
+            try [Self.probeName, "Zq7"].map { (prefix, prefix + $0) }.first { try !excludes($0.1) }
         }
     }
 
