@@ -72,6 +72,20 @@ import Testing
         if !isSparse { #expect(live.allSatisfy { $0 > 6_000 }, "a full segment must not look empty: \(live)") }
     }
 
+    @Test func aSealedSegmentIsIndexedWithoutReadingIt() throws {
+        var settings = settings()
+        settings.cacheBytes = 1 << 20
+        settings.scrubInterval = .seconds(3_600)
+        settings.snapshotIntervalEntries = 10_000
+        let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings)
+        let (writer, member) = (try Writer(cluster), cluster.member(1))
+        let before = member.disk.readByteCount
+        try writer.produce((0..<80).map(value))
+        try #require(try offsetIndexFiles(member).count >= 3)
+        #expect(member.disk.readByteCount - before < settings.log.segmentBytes / 2)
+        #expect(try writer.readAll(at: member, cluster) == (0..<80).map(value))
+    }
+
     @Test(.slow) func recordsAreFoundAfterRestartsAndDamageToIndexFiles() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings())
         let writer = try Writer(cluster)

@@ -34,7 +34,10 @@ struct IndexFiles {
         let last = segment.last
         let directory = directory
         let kind = MaintenanceJob.Kind.segmentIndex(first: segment.first, last: last, result)
+        let records = exchange(&segment.appended, with: [])
+        let isComplete = records.count == segment.count
         return MaintenanceJob(kind: kind) { (disk: any Disk) throws(DiskError) in
+            if isComplete { return try SegmentIndex.write(records, to: disk, directory: directory, header: header) }
             result.value = try SegmentIndex.build(disk, directory: directory, header: header, last: last, state: state)
         }
     }

@@ -7,6 +7,9 @@ final class Segment {
     var header: SegmentHeader
     /// Positions of the entries, from entry `header.first` on. Empty while the segment is released.
     var positions: [EntryPosition]
+    /// Records of the entries that were appended since the log was opened, until the segment index is written from
+    /// them. If some are missing, that job reads the segment instead.
+    var appended: [EntryRecord] = []
     /// Non-nil while the entry positions are on disk only; see `LogStore.releasePositions`.
     var released: ReleasedSegment?
     /// Offset for the next entry's header, in bytes.
@@ -26,6 +29,16 @@ final class Segment {
         hasSegmentIndex = false
         hasOffsetIndex = false
         isDamaged = false
+    }
+
+    /// Maximum count of `appended`, which bounds its memory.
+    private static let maximumAppended: Int = 1 << 17
+
+    /// Adds an entry whose header is written at `offset`.
+    func append(_ header: EntryHeader, at offset: UInt64) {
+        let record = EntryRecord(header, at: offset)
+        if appended.count == positions.count, appended.count < Self.maximumAppended { appended.append(record) }
+        positions.append(record.position)
     }
 
     var isReleased: Bool { positions.isEmpty && released != nil }

@@ -85,10 +85,17 @@ struct SegmentIndex: Sendable {
         defer { disk.close(file) }
         let scan = try scan(disk, file, header: header, last: last, state: state)
         if let damage = scan.damage.first { return damage }
-        let segmentIndex = SegmentIndex(
-            directory: directory, header: header, count: scan.count, lastChainChecksum: scan.lastChainChecksum ?? 0)
-        try disk.replace(segmentIndex.path, with: segmentIndex.encode(scan.records), directory: directory)
+        try write(scan.records, to: disk, directory: directory, header: header)
         return nil
+    }
+
+    /// Writes the segment index for the records of all entries of a sealed segment.
+    static func write(_ records: [EntryRecord], to disk: any Disk, directory: String, header: SegmentHeader)
+        throws(DiskError)
+    {
+        let segmentIndex = SegmentIndex(
+            directory: directory, header: header, count: records.count, lastChainChecksum: records.last?.chain ?? 0)
+        try disk.replace(segmentIndex.path, with: segmentIndex.encode(records), directory: directory)
     }
 
     // MARK: Reading

@@ -105,8 +105,7 @@ extension LogStore {
             timestamp: entry.timestamp, flushedMark: flushedIndex, chain: entry.chain,
             payloadLength: entry.payloadLength, payloadChecksum: entry.payloadChecksum, previous: lastIdentity,
             epoch: state.epoch, group: settings.group)
-        active.positions.append(
-            EntryPosition(headerOffset: batch.end, payloadLength: entry.payloadLength, chain: entry.chain))
+        active.append(header, at: batch.end)
         batch.append(header, payload: entry.payload)
         active.end = batch.end
         if entry.term != runs.last?.term {

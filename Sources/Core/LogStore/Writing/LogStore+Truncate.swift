@@ -59,5 +59,6 @@ extension LogStore {
             segment.end = segment.positions[kept].headerOffset
         }
         segment.positions.removeSubrange(kept...)
+        segment.appended.removeLast(max(segment.appended.count - kept, 0))
     }
 }

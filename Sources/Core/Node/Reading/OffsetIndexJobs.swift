@@ -11,10 +11,21 @@ package struct OffsetIndexBuilder: Sendable {
     /// Log index of the entry that could not be read, if there is one.
     let damage = JobResult<UInt64>()
 
+    /// Result of `AppliedTables.take`; nil if the segment must be read.
+    var tables: [ByteSlice]?
+
     package init(segment: StoredSegment) { self.segment = segment }
 
     func make(_ disk: any Disk) throws(DiskError) {
-        offsetIndex.value = try OffsetIndexJobs.build(disk, segment, damage: damage)
+        guard let tables else {
+            offsetIndex.value = try OffsetIndexJobs.build(disk, segment, damage: damage)
+            return
+        }
+        do {
+            offsetIndex.value = try AppliedTables.offsetIndex(of: segment, from: tables)
+        } catch {
+            throw .badContents(segment.path, "an entry cannot be decoded: \(error)")
+        }
     }
 
     package func makeFile(_ disk: any Disk) throws(DiskError) {

@@ -90,6 +90,7 @@ package final class PartitionReader {
     /// Drops the index rows that are already in index files. Called after the broker's state was loaded from a
     /// snapshot.
     func onStateLoaded() {
+        machine.tables = AppliedTables()
         offsetIndex.reset(
             sealedThrough: (machine.broker.lowestUnsealedIndex ?? machine.appliedIndex + 1) - 1, storage.log)
         sealOffsetIndexes()
@@ -111,7 +112,9 @@ package final class PartitionReader {
             return
         }
         offsetIndex.isIndexing = true
-        let build = OffsetIndexBuilder(segment: segment)
+        var builder = OffsetIndexBuilder(segment: segment)
+        builder.tables = machine.tables.take(first: segment.first, last: segment.last)
+        let build = builder
         storage.run(build.makeFile, as: .offsetIndex, reportsFailure: false) { [unowned self] result in
             offsetIndex.isIndexing = false
             if let failure = result.failure { return buildFailed(build, failure) }

@@ -12,6 +12,7 @@ package final class BrokerMachine: StateMachine {
     var changes = BrokerChanges()
     /// Result of the command that was just applied, until `Replica.onApplied` takes it.
     var result: ApplyResult?
+    var tables: AppliedTables = AppliedTables()
     let callbacks = BrokerCallbacks()
 
     package init() {}
@@ -32,6 +33,7 @@ package final class BrokerMachine: StateMachine {
 
     package func apply(_ entry: LogEntry) throws(NodeError) -> ApplyEffect {
         broker.recordTerm(entry.term, at: entry.index)
+        tables.add(entry)
         guard entry.kind.isCommand else { return ApplyEffect(steps: 0) }
         let observer = callbacks.onApplying
         observer?(entry.index, entry.term, entry.commandKind)
