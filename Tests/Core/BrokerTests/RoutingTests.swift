@@ -127,6 +127,15 @@ struct RoutingTests {
         #expect(byKey.queues == [77] && byKey.steps < 300 && byHeaders.queues == [77] && byHeaders.steps < 300)
     }
 
+    @Test(.slow) mutating func bindingsThatShareFewValuesCostOnlyWhatMatches() throws {
+        func headers(_ number: Int32) -> FieldTable {
+            ["a": .int32(number % 15), "b": .int32(number / 15 % 15), "c": .int32(number / 225)]
+        }
+        try bindAll("amq.match", (0..<3_375).map { ("", headers($0)) })
+        let found = try route("amq.match", key: "", headers: headers(1_234))
+        #expect(found.queues == [1_234] && found.steps < 300)
+    }
+
     @Test mutating func eachQueueGetsOneCopyThoughExchangesFormACycle() throws {
         let queues = [QueueID(try leader.declare("one")), QueueID(try leader.declare("two"))]
         try declare("direct", .direct, alternate: "rest")

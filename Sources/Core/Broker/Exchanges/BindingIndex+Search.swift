@@ -87,17 +87,16 @@ extension BindingIndex {
         return result
     }
 
-    /// Finds the bindings of a headers exchange that match `headers`. The sorted hashes of the message are intersected
-    /// with the sorted hashes of the index. Only bindings with a common hash are decoded and tested.
+    /// Finds the bindings of a headers exchange that match `headers`. The sorted anchors serve as a trie. At a hash
+    /// that the message lacks, the search skips ahead. Only the bindings with a matching anchor are decoded and tested.
     func find(headers: MessageHeaders, from source: Endpoint, _ search: inout BindingSearch) {
         var tried: Set<UInt64> = []
-        var position = position(ofHash: HeadersRule.always, from: source)
-        while !search.isOverBudget, let (hash, entry) = byHeader.element(at: position), entry.source == source {
-            search.steps += BindingSearch.lookUpSteps
-            let next = headers.hashes.lowerBound { $0 < hash }
-            guard next < headers.hashes.count else { return }
-            guard headers.hashes[next] == hash else {
-                position = self.position(ofHash: headers.hashes[next], from: source)
+        var position = position(of: [], from: source)
+        while !search.isOverBudget, let (anchor, entry) = byHeader.element(at: position), entry.source == source {
+            search.steps += BindingSearch.lookUpSteps + anchor.count
+            if let missing = anchor.firstIndex(where: { headers.firstHash(from: $0) != $0 }) {
+                guard let next = headers.firstAnchor(after: anchor[...missing]) else { return }
+                position = self.position(of: next, from: source)
                 continue
             }
             position = byHeader.index(after: position)

@@ -10,21 +10,25 @@ package struct BindingIndex: Sendable {
     /// may differ between nodes. No id is used twice.
     typealias Endpoint = UInt64
 
+    /// Sorted hashes of conditions. A binding can match a message only if `MessageHeaders.hashes` has all the hashes of
+    /// one of its anchors.
+    typealias Anchor = [UInt64]
+
     final class Entry: Sendable {
         let source: Endpoint
         let target: Endpoint
         let exchange: QueueName
         let isAutoDelete: Bool
         let binding: Binding
-        /// Hashes under which this entry is listed in `byHeader`.
-        let anchors: [UInt64]
+        /// Keys under which this entry is listed in `byHeader`.
+        let anchors: [Anchor]
         /// Serial number, in order of creation.
         let number: UInt64
         let payer: ByteString
 
         init(
             _ exchange: ExchangeDeclaration, _ binding: Binding, from source: Endpoint, to target: Endpoint,
-            anchors: [UInt64], number: UInt64, payer: ByteString
+            anchors: [Anchor], number: UInt64, payer: ByteString
         ) {
             self.source = source
             self.target = target
@@ -46,9 +50,8 @@ package struct BindingIndex: Sendable {
     private(set) var bySource = ChunkedArray<Entry>()
     /// All bindings, sorted by target, source and serial number.
     private var byTarget = ChunkedArray<Entry>()
-    /// Bindings of headers exchanges, sorted by source, hash and serial number. A binding can match a message only if
-    /// one of its hashes is in `MessageHeaders.hashes`.
-    private(set) var byHeader = ChunkedArray<(hash: UInt64, entry: Entry)>()
+    /// Bindings of headers exchanges, sorted by source, anchor and serial number.
+    private(set) var byHeader = ChunkedArray<(anchor: Anchor, entry: Entry)>()
     private(set) var endpointOfExchange: [QueueName: Endpoint] = [:]
     private var lastNumber: UInt64 = 0
     /// Removed queues and exchanges whose bindings `sweep` has not freed yet.
@@ -161,9 +164,12 @@ package struct BindingIndex: Sendable {
     }
 
     func position(
-        ofHash hash: UInt64, from source: Endpoint, number: UInt64 = 0
-    ) -> ChunkedArray<(hash: UInt64, entry: Entry)>.Index {
-        byHeader.lowerBound { ($0.entry.source, $0.hash, $0.entry.number) < (source, hash, number) }
+        of anchor: Anchor, from source: Endpoint, number: UInt64 = 0
+    ) -> ChunkedArray<(anchor: Anchor, entry: Entry)>.Index {
+        byHeader.lowerBound {
+            if $0.entry.source != source { return $0.entry.source < source }
+            return $0.anchor == anchor ? $0.entry.number < number : $0.anchor.lexicographicallyPrecedes(anchor)
+        }
     }
 
     // MARK: Changing
@@ -177,14 +183,14 @@ package struct BindingIndex: Sendable {
             case .queue(let id): id
             case .exchange(let name): register(exchange.name.sibling(name))
             }
-        let anchors = exchange.routingType == .headers ? anchors(for: HeadersRule(binding.arguments), from: source) : []
+        let anchors = exchange.routingType == .headers ? anchors(for: HeadersRule(binding.arguments)) : []
         lastNumber += 1
         let entry = Entry(
             exchange, binding, from: source, to: target, anchors: anchors, number: lastNumber, payer: payer)
         bySource.insert(entry, at: position(of: binding, from: source, to: target))
         byTarget.insert(entry, at: positionByTarget(of: entry))
-        for hash in anchors {
-            byHeader.insert((hash, entry), at: position(ofHash: hash, from: source, number: lastNumber))
+        for anchor in anchors {
+            byHeader.insert((anchor, entry), at: position(of: anchor, from: source, number: lastNumber))
         }
         usage.add(binding.memoryBytes, to: Principal(declaredBy: payer))
     }
@@ -196,17 +202,14 @@ package struct BindingIndex: Sendable {
         return Self.firstExchange + lastNumber
     }
 
-    /// Chooses the hashes under which a binding is indexed. With `x-match: all`, one condition is enough, so the
-    /// condition that the fewest other bindings share is chosen.
-    private func anchors(for rule: HeadersRule, from source: Endpoint) -> [UInt64] {
-        let hashes = rule.conditions.prefix(Self.maximumAnchors).map { HeadersRule.hash($0.name, $0.value) }
-        guard rule.needsAll else { return rule.conditions.count > hashes.count ? [HeadersRule.always] : hashes }
-        let collisions = hashes.map { hash in
-            byHeader[position(ofHash: hash, from: source)...].prefix(16).count {
-                $0.hash == hash && $0.entry.source == source
-            }
+    /// With `x-match: all`, one anchor has the conditions. With `any`, each condition is an anchor.
+    private func anchors(for rule: HeadersRule) -> [Anchor] {
+        var hashes: [UInt64] = []
+        for hash in rule.conditions.map({ HeadersRule.hash($0.name, $0.value) }).sorted() where hash != hashes.last {
+            hashes.append(hash)
         }
-        return [zip(collisions, hashes).min { $0.0 < $1.0 }?.1 ?? HeadersRule.always]
+        if rule.needsAll { return [Array(hashes.prefix(Self.maximumAnchors))] }
+        return hashes.count > Self.maximumAnchors ? [[]] : hashes.map { [$0] }
     }
 
     /// Removes a binding. Returns false if there is no such binding.
@@ -219,8 +222,8 @@ package struct BindingIndex: Sendable {
     private mutating func remove(_ entry: Entry) {
         bySource.remove(at: position(of: entry.binding, from: entry.source, to: entry.target))
         byTarget.remove(at: positionByTarget(of: entry))
-        for hash in entry.anchors {
-            byHeader.remove(at: position(ofHash: hash, from: entry.source, number: entry.number))
+        for anchor in entry.anchors {
+            byHeader.remove(at: position(of: anchor, from: entry.source, number: entry.number))
         }
         usage.add(-entry.binding.memoryBytes, to: Principal(declaredBy: entry.payer))
     }

@@ -5,8 +5,6 @@ import HoldfastRecords
 /// if `x-match` is "all-with-x" or "any-with-x". An argument without a value requires only that the header is present.
 struct HeadersRule {
     static let matchArgument: ByteString = "x-match"
-    /// Hash under which a binding is indexed if it must be tested against every message.
-    static let always: UInt64 = 0
 
     let needsAll: Bool
     let conditions: [FieldTable.Field]
@@ -61,7 +59,7 @@ struct MessageHeaders {
     /// Value of each header. If a name is repeated, its last value counts, as in RabbitMQ.
     private(set) var valueOfName: [ByteString: FieldValue] = [:]
     /// Hashes of all conditions that the message meets, sorted.
-    private(set) var hashes = [HeadersRule.always]
+    private(set) var hashes: [UInt64] = []
 
     init(_ table: FieldTable?) {
         for field in (table?.fields ?? []).reversed() where valueOfName[field.name] == nil {
@@ -71,5 +69,18 @@ struct MessageHeaders {
             if let time = field.value.timestampMilliseconds { hashes.append(HeadersRule.hash(field.name, time)) }
         }
         hashes.sort()
+    }
+
+    /// Returns the lowest of `hashes` that is at least `hash`.
+    func firstHash(from hash: UInt64) -> UInt64? { hashes[hashes.lowerBound { $0 < hash }...].first }
+
+    /// Returns the lowest anchor that the message meets among those after all that begin with `prefix`. The message
+    /// must have all hashes of `prefix` but the last.
+    func firstAnchor(after prefix: ArraySlice<UInt64>) -> BindingIndex.Anchor? {
+        var rest = prefix
+        while let last = rest.popLast() {
+            if last < .max, let next = firstHash(from: last + 1) { return Array(rest) + [next] }
+        }
+        return nil
     }
 }
