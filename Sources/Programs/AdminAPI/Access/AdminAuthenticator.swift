@@ -31,7 +31,8 @@ package final class AdminAuthenticator: AdminHandler {
     /// The caller, if it is known without a comparison of passwords.
     package func knownCaller(of request: HTTPRequest, from host: ByteString) -> AdminCaller? {
         if let credentials = BasicCredentials(request) {
-            return passwords.cachedProof(of: credentials, from: host).map { _ in caller(credentials.user, host) }
+            let proof = hub.users.cachedProof(of: credentials.password, of: credentials.user, from: host)
+            return proof.map { _ in caller(credentials.user, host) }
         }
         let token = request.credentials("bearer") ?? ""
         if passwords.token(in: token) != nil { return passwords.cached(token: token).map { caller($0, host) } }

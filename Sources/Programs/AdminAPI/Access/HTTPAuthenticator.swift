@@ -32,8 +32,6 @@ package final class HTTPAuthenticator: AdminHandler {
 
     package let context: AdminContext
     private let listener: String
-    /// Last accepted login of each host and user. Every request repeats the password; a check takes milliseconds.
-    private var accepted: [[ByteString]: (hash: ByteString, proof: PasswordProof)] = [:]
     /// Accepted tokens, by their hashes.
     private var acceptedTokens: [ByteString: VerifiedToken] = [:]
 
@@ -42,35 +40,19 @@ package final class HTTPAuthenticator: AdminHandler {
         self.listener = listener
     }
 
-    /// Proof of a login that was accepted before, and is still right.
-    func cachedProof(of credentials: BasicCredentials, from host: ByteString) -> PasswordProof? {
-        let key = [host, credentials.user]
-        if let last = accepted[key], last.hash == hash(credentials.password),
-            hub.users.isCurrent(last.proof, of: credentials.user)
-        {
-            return last.proof
-        }
-        // After a wrong guess, the right password must wait for its check, too.
-        accepted[key] = nil
-        return nil
-    }
-
     /// `completion` is not called if the client leaves before the check.
     package func check(
         _ credentials: BasicCredentials, _ reply: HTTPReply, _ completion: @escaping (PasswordVerdict) -> Void
     ) {
         let host = reply.clientHost
-        if let proof = cachedProof(of: credentials, from: host) { return completion(.accepted(proof)) }
         hub.users.check(credentials.password, of: credentials.user, from: host, isAbandoned: { !reply.isConnected }) {
             [self] verdict in
-            guard case .accepted(let proof) = verdict else {
+            guard case .accepted = verdict else {
                 hub.authorizer.auditFailedAuthentication(
                     of: credentials.user, host: host, listener: listener, reason: "wrong name or password")
                 context.loop.schedule(after: Self.refusalDelay) { completion(verdict) }
                 return
             }
-            if accepted.count >= Self.maximumCached { accepted = [:] }
-            accepted[[host, credentials.user]] = (hash(credentials.password), proof)
             completion(verdict)
         }
     }

@@ -1,6 +1,7 @@
 import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastDigests
 import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
@@ -36,6 +37,9 @@ package final class UserOperations {
     private let metrics: GatewayMetrics
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     private let passwords = FairQueue()
+    /// Last accepted password of each host and user, as a keyed hash, so that further logins need no comparison.
+    private var accepted: [[ByteString]: (hash: ByteSlice, proof: PasswordProof)] = [:]
+    private static let maximumAccepted: Int = 10_000
     /// Users whose first SCRAM credentials are on their way to the leader.
     private var completing: Set<ByteString> = []
     /// Log index of the last proposed command that gives each user the tag `administrator`.
@@ -75,8 +79,22 @@ package final class UserOperations {
 
     // MARK: Passwords
 
-    /// Checks a password on a worker thread. `completion` is not called once the client `isAbandoned`. The first match
-    /// with an imported hash gives the user SCRAM credentials.
+    /// Returns the proof of a password that was accepted from this host before, and is still right.
+    package func cachedProof(of password: ByteSlice, of user: ByteString, from host: ByteString) -> PasswordProof? {
+        if let last = accepted[[host, user]], last.hash == keyedHash(password), isCurrent(last.proof, of: user) {
+            return last.proof
+        }
+        // After a wrong guess, the right password must wait for its check, too.
+        accepted[[host, user]] = nil
+        return nil
+    }
+
+    private func keyedHash(_ password: ByteSlice) -> ByteSlice {
+        Digest.sha256.authenticate(password, key: authorizer.settings.mockSaltSecret)
+    }
+
+    /// Checks a password on a worker thread, unless it has a `cachedProof`. `completion` is not called once the client
+    /// `isAbandoned`. The first match with an imported hash gives the user SCRAM credentials.
     package func check(
         _ password: ByteSlice, of user: ByteString, from host: ByteString, isAbandoned: @escaping () -> Bool,
         _ completion: @escaping (PasswordVerdict) -> Void
@@ -86,6 +104,9 @@ package final class UserOperations {
         // Most exports contain RabbitMQ's default administrator, which is safe only because it is limited to loopback.
         let isDefault = hash != nil && user == "guest" && password == ByteSlice(utf8: "guest")
         let isBarred = isDefault && !ClientIdentity.isLoopback(host)
+        if hash == nil || isDefault, let proof = cachedProof(of: password, of: user, from: host) {
+            return completion(.accepted(proof))
+        }
         let compare = { @Sendable () -> [PasswordProof] in
             // A wrong password takes the same time for all users, with or without a hash.
             guard !isBarred, hash?.matches(password) == true else {
@@ -99,6 +120,8 @@ package final class UserOperations {
                 if isAbandoned() { return }
                 if let proof = proofs.first(where: { isCurrent($0, of: user) }) {
                     if hash != nil, !isDefault { store(proofs.map(\.credential), of: user) }
+                    if accepted.count >= Self.maximumAccepted { accepted = [:] }
+                    accepted[[host, user]] = (keyedHash(password), proof)
                     return completion(.accepted(proof))
                 }
                 refusals.verify(basedOn: refusals.version) { [unowned self] verdict in
