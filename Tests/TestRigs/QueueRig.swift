@@ -158,6 +158,7 @@ final class QueueRig {
 
     func settle(_ deliveries: [Delivery?], _ disposition: Disposition) throws {
         for delivery in deliveries { try manager.settle(try #require(delivery?.receipt), disposition) }
+        try manager.flush()
         cluster.settle()
     }
 

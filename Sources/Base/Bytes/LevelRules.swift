@@ -29,6 +29,8 @@ package struct LevelRules: Sendable {
     package var keepsSpareMessages: Bool { level >= .second }
     /// Whether a partition remembers which of its records are imported (`ImportState`).
     package var remembersImports: Bool { level >= .second }
+    /// Whether a session with the queues enters the log only with its first operation that needs it there.
+    package var storesSessionsLate: Bool { level >= .second }
 }
 
 extension ClusterLevel {

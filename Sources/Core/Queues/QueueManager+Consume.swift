@@ -12,7 +12,8 @@ extension QueueManager {
         _ name: QueueName, with consumer: any QueueConsumer, options: ConsumerOptions, by client: QueueClient,
         permit: RequestPermit? = nil, _ reply: @escaping QueueReply<QueueID>
     ) {
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], for: client, needsCommit: { options.isExclusive }, permit: permit, reply) {
+            [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             if options.streamStart != nil, !queue.settings.isStream { throw .notAStream(name) }
             if options.streamFilter != nil, !queue.settings.isStream {
@@ -121,7 +122,11 @@ extension QueueManager {
         _ name: QueueName, _ options: ConsumerOptions, by client: QueueClient,
         permit: RequestPermit? = nil, _ reply: @escaping QueueReply<(delivery: Delivery, ready: Int)?>
     ) {
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+        let needsCommit = { [registry] in
+            registry.queue(named: name).map { $0.uncommitted.count > 0 && $0.messages.ready.isEmpty } ?? false
+        }
+        log.perform(on: [name], for: client, needsCommit: needsCommit, permit: permit, reply) {
+            [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: client)
             try queue.refuseInStream("basic.get")
             dispatcher.enqueue(.get(options, dispatcher.timeout(for: queue), reply), for: queue)

@@ -7,10 +7,11 @@ import HoldfastRecords
 extension QueueManager {
     /// Creates the exchange, or checks that the existing exchange has an equivalent declaration.
     package func declare(
-        _ new: ExchangeDeclaration, permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Void>
+        _ new: ExchangeDeclaration, by client: QueueClient = 0, permit: RequestPermit? = nil,
+        _ reply: @escaping QueueReply<Void>
     ) {
         let name = new.name
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+        log.perform(on: [name], for: client, permit: permit, reply) { [self] () throws(QueueError) in
             if name.name.isEmpty { throw .defaultExchange }
             try requireVirtualHost(name.host)
             var new = new
@@ -43,8 +44,11 @@ extension QueueManager {
     }
 
     /// Checks that an exchange exists (a passive declaration).
-    package func inspect(exchange name: QueueName, permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Void>) {
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+    package func inspect(
+        exchange name: QueueName, by client: QueueClient = 0, permit: RequestPermit? = nil,
+        _ reply: @escaping QueueReply<Void>
+    ) {
+        log.perform(on: [name], for: client, permit: permit, reply) { [self] () throws(QueueError) in
             _ = try registry.existing(exchange: name)
             reply(.success(()))
         }
@@ -79,7 +83,7 @@ extension QueueManager {
         _ reply: @escaping QueueReply<Void>
     ) {
         let source = request.source
-        log.perform(on: [source, source.sibling(request.destination)], permit: permit, reply) {
+        log.perform(on: [source, source.sibling(request.destination)], for: client, permit: permit, reply) {
             [self] () throws(QueueError) in
             try requireVirtualHost(source.host)
             let exchange = try registry.existing(exchange: source)
@@ -104,7 +108,7 @@ extension QueueManager {
             if case .failure(let error) = result, error.kind != .notFound { return reply(result) }
             reply(.success(()))
         }
-        log.perform(on: [source, source.sibling(request.destination)], permit: permit, unbound) {
+        log.perform(on: [source, source.sibling(request.destination)], for: client, permit: permit, unbound) {
             [self] () throws(QueueError) in
             let sources = try registry.existing(exchange: source).isAutoDelete ? [source] : []
             let binding = try makeBinding(for: request, by: client)

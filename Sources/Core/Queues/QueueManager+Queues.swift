@@ -22,7 +22,9 @@ extension QueueManager {
         isLogged: Bool, _ reply: @escaping QueueReply<QueueCounts>
     ) {
         let name = declaration.name
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+        let needsCommit = { [self] in isLogged || hasUncommittedMessages(name) }
+        log.perform(on: [name], for: client, needsCommit: needsCommit, permit: permit, reply) {
+            [self] () throws(QueueError) in
             try requireVirtualHost(name.host)
             let given = declaration
             var declaration = declaration
@@ -135,9 +137,16 @@ extension QueueManager {
         queue name: QueueName, by client: QueueClient, permit: RequestPermit? = nil,
         _ reply: @escaping QueueReply<QueueCounts>
     ) {
-        log.perform(on: [name], permit: permit, reply) { [self] () throws(QueueError) in
+        let needsCommit = { [self] in hasUncommittedMessages(name) }
+        log.perform(on: [name], for: client, needsCommit: needsCommit, permit: permit, reply) {
+            [self] () throws(QueueError) in
             try count(try registry.existing(queue: name, for: client), reply)
         }
+    }
+
+    /// A queue's count includes all messages that have reached the leader, as in RabbitMQ, so it waits for those.
+    private func hasUncommittedMessages(_ name: QueueName) -> Bool {
+        registry.queue(named: name)?.uncommitted.count ?? 0 > 0
     }
 
     private func count(_ queue: LeaderQueue, _ reply: @escaping QueueReply<QueueCounts>) throws(QueueError) {

@@ -13,6 +13,11 @@ extension QueueManager {
         log.add(SessionChange(client, kind))
     }
 
+    /// Like `whenStored`, but waits for no commit if the log has no pending change of this session.
+    package func whenStored(for client: QueueClient, _ done: @escaping (Bool) -> Void) {
+        log.whenStored(for: client, or: { false }, done)
+    }
+
     /// Records an operation in the pending entry. Call this directly after `commit`, or if nothing is stored.
     package func record(_ operation: OperationID, _ outcome: OperationOutcome.Kind?) {
         log.record(operation, outcome)

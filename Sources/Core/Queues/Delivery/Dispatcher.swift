@@ -401,8 +401,7 @@ final class Dispatcher {
         endDelivery(first, count: count, from: queue)
         if first.needsAck { queue.traffic.counters.acked += UInt64(count) }
         if queue.settings.isStream { return }
-        log.settle(first.offset..<first.offset + Int64(count), in: queue)
-        if !first.needsAck { log.count(in: queue) { $0.autoAcked += Int64(count) } }
+        log.acknowledge(first.offset..<first.offset + Int64(count), in: queue, isAutomatic: !first.needsAck)
     }
 
     /// Makes the messages in `pendingRequeues` ready. Returns false if some are left for a later turn of the event

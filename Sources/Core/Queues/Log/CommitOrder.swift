@@ -26,6 +26,8 @@ struct CommitOrder {
     /// Applied commands whose closures are not called yet.
     private var results = Deque<(done: (ApplyResult?) -> Void, result: ApplyResult)>()
     private var waits = Deque<Wait>()
+    /// Clients that wait for a read barrier, but for no entry.
+    private var barrierWaits = Deque<Wait>()
 
     /// Number of entries that were added in this term.
     private var added: UInt64 = 0
@@ -33,6 +35,8 @@ struct CommitOrder {
     private var applied: UInt64 = 0
     /// Id of the last read barrier that has begun. Ids grow by one with each barrier or proposed entry.
     private var lastBarrier: UInt64 = 0
+    /// Id of the last read barrier that is no entry, and so takes no sync; 0 if it has failed.
+    private var lastOwnBarrier: UInt64 = 0
     /// Id of the newest read barrier that has succeeded.
     private var confirmedBarrier: UInt64 = 0
     private var isConfirmed = false
@@ -42,7 +46,7 @@ struct CommitOrder {
 
     var isIdle: Bool { applied == added }
     var hasResults: Bool { isConfirmed || !results.isEmpty }
-    var hasWork: Bool { hasResults || !unproposed.isEmpty || !waits.isEmpty }
+    var hasWork: Bool { hasResults || !unproposed.isEmpty || !waits.isEmpty || !barrierWaits.isEmpty }
     /// Whether a client waits for the entry that is still being filled.
     var awaitsPendingEntry: Bool { waits.last?.entries ?? 0 > added }
 
@@ -51,6 +55,14 @@ struct CommitOrder {
         (proposed.map(\.proposal) + unproposed).compactMap {
             if case .update(let update, _, _) = $0 { update } else { nil }
         }
+    }
+
+    /// Whether an update that is not applied yet changes the session of `client`.
+    func hasChanges(of client: QueueClient) -> Bool {
+        func changes(_ proposal: Proposal) -> Bool {
+            if case .update(let update, _, _) = proposal { update.changesSession(of: client) } else { false }
+        }
+        return unproposed.contains(where: changes) || proposed.contains { changes($0.proposal) }
     }
 
     // MARK: Entries
@@ -85,11 +97,13 @@ struct CommitOrder {
 
     /// Begins a read barrier if deliveries or waiting clients need one, and none is under way. Returns its id, or nil.
     mutating func beginBarrier(forDeliveries: Bool) -> UInt64? {
-        guard mayBeginBarrier, !isBarrierPending, forDeliveries || waits.last?.barrier ?? 0 > lastBarrier else {
-            return nil
-        }
+        guard mayBeginBarrier, !isBarrierPending,
+            forDeliveries || waits.last?.barrier ?? 0 > lastBarrier
+                || barrierWaits.last?.barrier ?? 0 > max(lastOwnBarrier, confirmedBarrier)
+        else { return nil }
         isBarrierPending = true
         lastBarrier += 1
+        lastOwnBarrier = lastBarrier
         return lastBarrier
     }
 
@@ -97,6 +111,7 @@ struct CommitOrder {
         isBarrierPending = false
         guard !hasSucceeded else { return confirm(barrier) }
         mayBeginBarrier = false
+        lastOwnBarrier = 0
         // The clients of the failed barrier need a new barrier. The id can be reused if no later barrier has begun.
         if lastBarrier == barrier { lastBarrier -= 1 }
     }
@@ -118,22 +133,27 @@ struct CommitOrder {
         waits.append(Wait(entries: added + (includingPendingEntry ? 1 : 0), barrier: lastBarrier + 1, done: done))
     }
 
-    /// Removes and returns the next client callback that is due; nil if none is. Callbacks keep their order.
-    /// Call the result with true.
+    mutating func waitForBarrier(_ done: @escaping (Bool) -> Void) {
+        barrierWaits.append(Wait(entries: 0, barrier: lastBarrier + 1, done: done))
+    }
+
+    /// Removes and returns the next client callback that is due; nil if none is. Callbacks keep their order, but those
+    /// of `waitForBarrier` pass the ones whose entries are not applied. Call the result with true.
     mutating func takeReply() -> ((_ isStored: Bool) -> Void)? {
         if !results.isEmpty {
             let (done, result) = results.removeFirst()
             return { _ in done(result) }
         }
-        guard let wait = waits.first, wait.entries <= applied, wait.barrier <= confirmedBarrier else { return nil }
-        waits.removeFirst()
-        return wait.done
+        if let wait = waits.first, wait.entries <= applied, wait.barrier <= confirmedBarrier {
+            return waits.removeFirst().done
+        }
+        return barrierWaits.first?.barrier ?? .max <= confirmedBarrier ? barrierWaits.removeFirst().done : nil
     }
 
     /// Calls all remaining client callbacks, because leadership has ended. Unfinished requests fail.
     mutating func end() {
         while let reply = takeReply() { reply(true) }
         for case .command(_, _, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
-        for wait in waits.takeAll() { wait.done(false) }
+        for wait in Array(waits.takeAll()) + barrierWaits.takeAll() { wait.done(false) }
     }
 }

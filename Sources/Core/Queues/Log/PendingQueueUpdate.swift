@@ -70,6 +70,10 @@ struct PendingQueueUpdate {
 
     var isEmpty: Bool { byteCount == 0 }
 
+    func changesSession(of client: QueueClient) -> Bool {
+        lastOperation?.client == client || sessions.contains { $0.client == client }
+    }
+
     /// Index of the queue's part in `parts`. The part is added if it is missing.
     private mutating func index(of queue: LeaderQueue) -> Int {
         if let index = queue.pendingPart { return index }

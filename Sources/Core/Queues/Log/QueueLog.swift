@@ -15,6 +15,8 @@ final class QueueLog: CommitWaiter {
     private var pending = PendingQueueUpdate()
     private var commits = CommitOrder()
     private var isEntryReserved = false
+    /// Size of the pending entry if it has only acknowledgements, all since the last tick; otherwise another number.
+    private var recentAckBytes: Int = 0
     /// Names of queues and exchanges that a command in the log is about to create or delete.
     private(set) var changing: Set<QueueName> = []
 
@@ -46,14 +48,25 @@ final class QueueLog: CommitWaiter {
         commits.wait(includingPendingEntry: !pending.isEmpty, done)
     }
 
-    /// Runs a client's request once all earlier changes are committed (`whenStored`), and no command is creating or
-    /// deleting one of `names`. So the request sees the effects of all earlier requests. `body` must call `reply` or
-    /// throw. It does not run if `permit` throws.
+    /// Like `whenStored`, but waits for a commit only if `client` has uncommitted changes other than settlements, or if
+    /// `needsCommit` says so. The operator, client 0, has no session, and always waits.
+    func whenStored(for client: QueueClient, or needsCommit: @escaping () -> Bool, _ done: @escaping (Bool) -> Void) {
+        guard context.isOpen, client != 0, !pending.changesSession(of: client), !commits.hasChanges(of: client),
+            !needsCommit()
+        else { return whenStored(done) }
+        // A message that the client has just rejected enters its dead-letter queue only at the end of this turn.
+        commits.waitForBarrier { [self] in context.isOpen && needsCommit() ? whenStored(done) : done($0) }
+    }
+
+    /// Runs a request after `whenStored(for:or:)`, once no command is creating or deleting one of `names`. So the
+    /// request sees the effects of its client's earlier operations, and of all acknowledged ones. `body` must call
+    /// `reply` or throw. It does not run if `permit` throws.
     func perform<Value>(
-        on names: [QueueName], permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Value>,
+        on names: [QueueName], for client: QueueClient = 0, needsCommit: @escaping () -> Bool = { false },
+        permit: RequestPermit? = nil, _ reply: @escaping QueueReply<Value>,
         _ body: @escaping () throws(QueueError) -> Void
     ) {
-        whenStored { [self] _ in
+        whenStored(for: client, or: needsCommit) { [self] _ in
             guard context.isOpen else { return reply(.failure(.notLeading)) }
             if names.contains(where: changing.contains) { return perform(on: names, permit: permit, reply, body) }
             do throws(QueueError) { try permit?() } catch { return reply(.failure(error)) }
@@ -183,6 +196,15 @@ final class QueueLog: CommitWaiter {
         pending.settle(offsets, in: queue)
     }
 
+    /// Settles messages that a client has consumed. No sync begins for that alone before the next tick, because a
+    /// following publish would have to wait for it.
+    func acknowledge(_ offsets: Range<Int64>, in queue: LeaderQueue, isAutomatic: Bool) {
+        let hasOnlyAcks = pending.byteCount == recentAckBytes
+        settle(offsets, in: queue)
+        if isAutomatic { count(in: queue) { $0.autoAcked += Int64(offsets.count) } }
+        if hasOnlyAcks { recentAckBytes = pending.byteCount }
+    }
+
     func settle(_ offset: Int64, in queue: LeaderQueue) { settle(offset..<offset + 1, in: queue) }
 
     /// Changes the counts that the pending entry adds to a queue's losses. This never seals the entry.
@@ -268,6 +290,7 @@ final class QueueLog: CommitWaiter {
 
     private func sealEntry() {
         if pending.isEmpty { return }
+        recentAckBytes = 0
         let (batches, steps) = pending.finish()
         commits.add(.update(pending, batches, steps))
         pending = PendingQueueUpdate(expectedBytes: batches.first?.bytes.count ?? 0)
@@ -278,7 +301,8 @@ final class QueueLog: CommitWaiter {
     /// Proposes all sealed entries, and begins a read barrier if one is needed. The pending entry is proposed, too,
     /// unless it has only acknowledgements and can wait for more. With `flushes`, it is proposed in any case.
     func proposeEntries(flushes: Bool = false) {
-        if flushes || pending.isUrgent || commits.isIdle || commits.awaitsPendingEntry { sealEntry() }
+        let isDue = commits.isIdle && pending.byteCount != recentAckBytes
+        if flushes || pending.isUrgent || isDue || commits.awaitsPendingEntry { sealEntry() }
         let leader = context.leader
         while context.isOpen, !commits.unproposed.isEmpty, leader.acceptsProposals {
             switch commits.takeUnproposed() {
@@ -350,7 +374,10 @@ final class QueueLog: CommitWaiter {
     /// Whether a majority has confirmed this leader since the last call.
     func takeConfirmation() -> Bool { commits.takeConfirmation() }
 
-    func tick() { commits.allowBarrier() }
+    func tick() {
+        recentAckBytes = 0
+        commits.allowBarrier()
+    }
 
     /// Forgets all entries. Returns the waiting clients, to which the caller replies with `CommitOrder.end`.
     func close() -> CommitOrder {

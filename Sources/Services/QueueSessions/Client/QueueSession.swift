@@ -12,7 +12,7 @@ package enum BlockReason {
 package protocol QueueSessionDelegate: AnyObject {
     /// Number of bytes of deliveries that the client's socket can take now. Call `updateCredit` when it has changed.
     var deliveryCapacity: Int { get }
-    /// Called when the session is committed, and this node knows the current users and access rules.
+    /// Called when a leader has accepted the session, and this node knows the current users and access rules.
     func onOpened()
     /// Called when `hasCapacity`, `awaitsOutcomes` or `blockReason` may have changed.
     func onProgress()
@@ -66,6 +66,8 @@ package final class QueueSession {
     private var identity: Attachment
     private var state = State.detached
     private var loss: Loss?
+    /// Whether no leader has confirmed an attachment yet. Such a session has had no delivery.
+    private(set) var isNew: Bool = true
     /// Number of the first operation that was never sent to a leader. It is valid while the session is not attached.
     private var firstUnsent: UInt64 = 0
     /// Time since the session was last attached, without the pauses of this process.
@@ -113,8 +115,6 @@ package final class QueueSession {
     var isNodeStopping: Bool { owner.isNodeStopping }
     var hasEnded: Bool { state == .ended }
     var isDetached: Bool { state == .detached }
-    /// Whether no leader has confirmed an attachment yet. Such a session has had no delivery.
-    var isNew: Bool { identity.isNew }
     var isAttached: Bool { state == .attached }
     var hasUnsent: Bool { !unsent.isEmpty }
     var unconfirmedCount: Int { pending.reduce(0) { $0 + $1.unconfirmedCount } }
@@ -315,6 +315,7 @@ package final class QueueSession {
         for operation in pending where !operation.followsFailure {
             claims[operation.channel.id, default: []] += operation.claims
         }
+        if !isNew, !owner.host.level.rules.storesSessionsLate { identity.isNew = false }
         var attachment = identity
         attachment.channels = sortedChannels.map { $0.attachment(with: claims[$0.id] ?? []) }
         let command = SessionCommand.attach(attachment)
@@ -368,6 +369,7 @@ package final class QueueSession {
         var rest = outcomes[...]
         while let first = pending.first, first.number <= last, first.finish(through: last, &rest) {
             release(pending.removeFirst())
+            if identity.isNew, first.operation.needsStoredSession { identity.isNew = false }
             if case .close = first.operation { channels.removeValue(forKey: first.channel.id)?.delegate = nil }
         }
         if !outcomes.isEmpty { forgetOutcomes() }
@@ -377,6 +379,7 @@ package final class QueueSession {
     private func complete(_ number: UInt64, _ result: Result<QueueResponse, QueueRefusal>) {
         guard let position = requests.firstIndex(where: { $0.number == number }) else { return }
         let request = requests.remove(at: position)
+        if request.request.needsStoredSession, case .success = result { identity.isNew = false }
         switch (request.request, result) {
         case (.get, .success(let response)):
             guard let delivery = response.delivery else { break }
@@ -418,8 +421,9 @@ package final class QueueSession {
         updateCredit()
         for request in unanswered { retryRequest(request, outcomes) }
         if !outcomes.isEmpty { forgetOutcomes() }
-        if identity.isNew {
-            identity.isNew = false
+        if last > 0 { identity.isNew = false }
+        if isNew {
+            isNew = false
             owner.host.whenApplied(accessIndex) { [self] in delegate?.onOpened() }
         } else {
             owner.resumedCount += 1
@@ -472,9 +476,9 @@ package final class QueueSession {
         guard awaitsLeader, delegate != nil else { return }
         detachedTime = detachedTime + elapsed
         guard detachedTime >= timeouts.block else { return }
-        if identity.isNew || detachedTime >= timeouts.close {
-            // On a slow link, the leader may take this long to commit the entries before the one for this session.
-            let cause = state == .attaching ? "the leader has not stored this session" : "this node has had no leader"
+        if isNew || detachedTime >= timeouts.close {
+            // On a slow link, the leader's response may take this long.
+            let cause = state == .attaching ? "the leader has not accepted this session" : "this node has had no leader"
             return lose("\(cause) for \(detachedTime.wholeSeconds) s")
         }
         finishOpenOperation()

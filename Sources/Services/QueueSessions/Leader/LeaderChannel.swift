@@ -41,6 +41,7 @@ final class LeaderChannel {
         manager = session.manager
     }
 
+    var hasClaims: Bool { !consumers.isEmpty || unacked.count > 0 }
     var hasStagedMessages: Bool { !staged.isEmpty }
     /// Whether acks, rejects and requeues are ignored, because an earlier publish has failed or was refused. Otherwise
     /// a worker's ack would remove a job whose result was not stored.

@@ -60,6 +60,8 @@ final class LeaderSession {
     private let flow = WriteFlow()
     /// Whether the session is restored, and still reaches its node.
     private(set) var isAttached = false
+    /// Whether the session is in the replicated state, or in the log on its way there.
+    private(set) var isStored: Bool = false
     /// Value of `SessionState.hasClaims`, including a change that is not applied yet.
     var hasClaims = false
     /// Value of `lastHeard` of the `LeaderSession` that this one replaces; zero if this leader had none for the client.
@@ -90,20 +92,19 @@ final class LeaderSession {
     /// Last operation that is carried out, if no report covers it yet.
     private var unreported: UInt64?
     private var outcomes: [OperationOutcome] = []
+    /// Whether an operation that no report covers yet may have changed the log.
+    private var hasUnreportedWrites: Bool = false
+    /// Number of reports that wait for a commit.
+    private var waitingReports: Int = 0
     /// Whether the client waits for the next report. Other reports wait for a tick, so that acks share log entries.
     private var isReportUrgent = false
     private var isReportScheduled = false
     /// The latest wait for `min.insync.replicas` nodes, and the number of reports and responses that it still holds
     /// back.
     private var copying: (wait: CopyWait, count: Int)?
-    private var credit = 0
     /// See `SessionCommand.maximumFetchedBytes`.
     var fetchedBytes = 0
-    private var blockedConsumers = BlockedConsumers()
-    private var events: [SessionEvent] = []
-    /// Deliveries that follow `events`.
-    private var deliveries: [ChannelDelivery] = []
-    private var outputBytes = 0
+    var output: SessionOutput = SessionOutput()
 
     init(id: QueueClient, _ attachment: Attachment, _ manager: QueueManager, over origin: NodeSessions) {
         self.id = id
@@ -136,12 +137,13 @@ final class LeaderSession {
     // MARK: Starting and ending
 
     /// `copies` is the number of nodes that have the session's earlier operations, if one of them needs to know that.
-    func restore(_ reported: [Attachment.Channel], _ state: SessionState, copies: Int, accessIndex: UInt64) {
+    func restore(_ reported: [Attachment.Channel], _ state: SessionState?, copies: Int, accessIndex: UInt64) {
         guard !isAttached else { fatalError("session \(id) is restored twice for one attachment") }
         isAttached = true
-        hasClaims = state.hasClaims
-        let results = resolve(state.outcomes, copies: copies)
-        send(.attached(lastOperation: state.lastOperation, results, accessIndex: accessIndex))
+        isStored = state != nil
+        hasClaims = state?.hasClaims == true
+        let results = resolve(state?.outcomes ?? [], copies: copies)
+        send(.attached(lastOperation: state?.lastOperation ?? 0, results, accessIndex: accessIndex))
         for known in reported where channels[known.id] == nil { channel(known.id).restore(known) }
         manager.onRestored(id)
     }
@@ -150,7 +152,7 @@ final class LeaderSession {
     func detach() {
         isAttached = false
         inbox = []
-        blockedConsumers = BlockedConsumers()
+        output.blockedConsumers = BlockedConsumers()
         undecided = nil
         fetched = nil
         for channel in channels.values { channel.rollBack() }
@@ -165,11 +167,6 @@ final class LeaderSession {
     }
 
     // MARK: Input
-
-    func addCredit(_ bytes: Int64) {
-        credit &+= Int(bytes)
-        if credit > 0, !blockedConsumers.isEmpty { blockedConsumers.wake() }
-    }
 
     func enqueue(_ operation: ChannelOperation, number: UInt64, channel: UInt64) {
         let entry = Entry(number: number, channel: channel, operation: operation)
@@ -191,6 +188,7 @@ final class LeaderSession {
             return false
         }
         channels[entry.channel]?.settle(settlements)
+        hasUnreportedWrites = true
         manager.whenStored { [self] in if $0 { send(.settled(number: entry.number)) } }
         return true
     }
@@ -228,6 +226,11 @@ final class LeaderSession {
 
     private func perform(_ entry: inout Entry) -> Progress {
         manager.charge(items: 1)
+        if !isStored, entry.operation.needsStoredSession {
+            manager.change(id, .open(node: origin.pipe.peer.rawValue))
+            isStored = true
+        }
+        if mayWrite(entry) { hasUnreportedWrites = true }
         switch entry.operation {
         case .publish(var batch):
             defer { entry.operation = .publish(batch) }
@@ -256,13 +259,22 @@ final class LeaderSession {
             guard hasFailed || channels[entry.channel]?.ignoresSettlements != true else { break }
             channels.removeValue(forKey: entry.channel)?.close(lastSeenTag: lastTag)
         case .request(let request):
-            report()
+            if isReportUrgent || request == .sync || request == .close { report() }
             let channel = request.takesMessages ? channel(entry.channel) : channels[entry.channel]
             SessionRequest(request, number: entry.number, of: self, channel, id: entry.channel).run()
             return .idle
         }
         unreported = entry.number
         return .idle
+    }
+
+    /// Requests wait for their own writes.
+    private func mayWrite(_ entry: Entry) -> Bool {
+        switch entry.operation {
+        case .publish, .stage, .commit, .settle, .resettle: true
+        case .close: channels[entry.channel]?.hasClaims == true
+        case .rollBack, .limitChannel, .limitConsumers, .request: false
+        }
     }
 
     // MARK: Publishing
@@ -487,7 +499,9 @@ final class LeaderSession {
     func chargeRoutes(_ bytes: Int) throws(QueueError) { try server.chargeRoutes(bytes, to: identity.client) }
     func releaseRoutes(_ bytes: Int) { if bytes > 0 { server.releaseRoutes(bytes, of: identity.client) } }
 
-    // MARK: Output
+    // MARK: Reports
+
+    private var awaitsCommit: Bool { hasUnreportedWrites || waitingReports > 0 || copying != nil }
 
     /// Tells the node when the operations so far are committed.
     private func report() {
@@ -495,7 +509,11 @@ final class LeaderSession {
         let reported = outcomes
         outcomes = []
         isReportUrgent = false
+        guard awaitsCommit else { return send(reported, through: last, copies: 0) }
+        hasUnreportedWrites = false
+        waitingReports += 1
         server.acknowledgements.whenAcknowledged(manager) { [self] isStored in
+            waitingReports -= 1
             guard isStored else { return }
             guard let wait = nextWait(for: reported.neededCopies) else {
                 return send(reported, through: last, copies: 0)
@@ -511,6 +529,7 @@ final class LeaderSession {
     /// Calls `done` with true when the operations so far may be acknowledged, or with false if leadership ends first.
     /// These calls and the reports keep their order.
     func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
+        guard awaitsCommit else { return manager.whenStored(for: id, done) }
         server.acknowledgements.whenAcknowledged(manager) { [self] isStored in
             guard isStored, let wait = nextWait(for: 0) else { return done(isStored) }
             whenCopied(wait) { done($0 != nil) }
@@ -546,54 +565,5 @@ final class LeaderSession {
             isReportScheduled = false
             report()
         }
-    }
-
-    /// Whether the connection and its node can take a delivery. If not, `consumer` is woken later.
-    func admit(_ consumer: LeaderConsumer) -> Bool {
-        guard isAttached, !isLockedOut else { return false }
-        if credit > 0 { return origin.admit(consumer) }
-        blockedConsumers.add(consumer)
-        return false
-    }
-
-    /// Sends a delivery, and returns its number among those to the same node.
-    func deliver(_ delivery: consuming ChannelDelivery) -> UInt64 {
-        let size = delivery.size
-        credit -= size
-        addOutput(bytes: size)
-        deliveries.append(delivery)
-        origin.deliveries += 1
-        return origin.deliveries
-    }
-
-    func send(_ event: SessionEvent, bytes: Int = 0) {
-        guard isAttached else { return }
-        addOutput(bytes: 64 + bytes)
-        finishDeliveries()
-        events.append(event)
-    }
-
-    private func addOutput(bytes: Int) {
-        if outputBytes == 0 {
-            origin.list(self)
-        } else if outputBytes + bytes > SessionMessage.maximumBytes {
-            origin.pipe.send(takeMessage())
-        }
-        outputBytes += bytes
-        origin.backlogBytes += bytes
-    }
-
-    private func finishDeliveries() {
-        if !deliveries.isEmpty { events.append(.deliveries(deliveries)) }
-        deliveries = []
-    }
-
-    func takeMessage() -> SessionMessage {
-        finishDeliveries()
-        defer {
-            events = []
-            outputBytes = 0
-        }
-        return .events(id, events, size: outputBytes)
     }
 }

@@ -53,8 +53,8 @@ struct SessionRequest {
         case .deleteQueue(let name, let ifUnused, let ifEmpty): delete(name, nil, ifUnused: ifUnused, ifEmpty: ifEmpty)
         case .resumeDeletion(let name, let removal, let ifUnused, let ifEmpty):
             delete(name, removal, ifUnused: ifUnused, ifEmpty: ifEmpty)
-        case .declareExchange(let exchange): manager.declare(exchange, permit: permit, finish)
-        case .inspectExchange(let name): manager.inspect(exchange: name, permit: permit, finish)
+        case .declareExchange(let exchange): manager.declare(exchange, by: client, permit: permit, finish)
+        case .inspectExchange(let name): manager.inspect(exchange: name, by: client, permit: permit, finish)
         case .deleteExchange(let name, let ifUnused):
             manager.delete(exchange: name, ifUnused: ifUnused, permit: permit, finish)
         case .bind(let binding): manager.bind(binding, by: client, permit: permit, finish)
@@ -63,6 +63,7 @@ struct SessionRequest {
         case .cancel(let consumer): cancel(channel?.consumers[consumer])
         case .get(let name, let options): get(name, options)
         case .sync: session.whenAcknowledged { finishAfterAutoDeletes($0) }
+        case .close where !session.isStored: finish(.success(()))
         case .close:
             manager.disconnect(client, session.cascades.all, absentSince: session.absentSince)
             manager.whenStored { if $0, session.isAttached { session.cascades.all.whenDone { finish(.success(())) } } }

@@ -44,6 +44,8 @@ package final class SessionServer {
     private var stalled: [LeaderSession] = []
     private var deferred: [() -> Void] = []
     private var consumerTimeouts = ConsumerTimeouts()
+    /// Log index at which `storesSessionsLate` applies at the latest. A node must know that rule to attach again.
+    private var lateStorageIndex: UInt64?
 
     package init(
         node: Node, authorizer: Authorizer, acknowledgements: Acknowledgements, metrics: GatewayMetrics,
@@ -177,7 +179,9 @@ package final class SessionServer {
         }
         switch command {
         case .end:
+            let isUnlogged = session.isAttached && !session.isStored
             origin.sessions.removeValue(forKey: client)?.detach()
+            if isUnlogged { return forget(client) }
             guard broker.sessions.finalState(of: client) == nil || session.identity.isNew else {
                 return manager.change(client, .end)
             }
@@ -191,8 +195,8 @@ package final class SessionServer {
         }
     }
 
-    /// Restores a session when all earlier entries are applied. Its replicated state is then final, because the node's
-    /// earlier pipe is closed.
+    /// Restores a session when its earlier entries are applied. Its replicated state is then final, because the node's
+    /// earlier pipe is closed. A new session need not have any.
     private func attach(
         _ client: QueueClient, _ attachment: Attachment, over origin: NodeSessions, _ manager: QueueManager
     ) {
@@ -200,13 +204,16 @@ package final class SessionServer {
         guard !origins.contains(where: { $0 !== origin && $0.pipe.peer == origin.pipe.peer && $0.pipe.isOpen }) else {
             fatalError("node \(peer) attaches session \(client) while it has another open pipe")
         }
-        let accessIndex = max(broker.accessIndex, broker.virtualHosts[attachment.host]?.createdAt ?? 0)
+        let mayLackState = attachment.isNew && broker.rules.storesSessionsLate
+        if mayLackState { lateStorageIndex = min(lateStorageIndex ?? .max, broker.appliedIndex) }
+        let hostIndex = broker.virtualHosts[attachment.host]?.createdAt ?? 0
+        let accessIndex = max(broker.accessIndex, hostIndex, lateStorageIndex ?? 0)
         let expired = SessionMessage.events(client, [.expired], size: 0)
         guard client != 0, broker.sessions[client]?.node ?? peer == peer else { return origin.pipe.send(expired) }
         let session = LeaderSession(id: client, attachment, manager, over: origin)
         origin.sessions[client] = session
         absent[client] = nil
-        if attachment.isNew { manager.change(client, .open(node: peer)) }
+        if attachment.isNew, !mayLackState { manager.change(client, .open(node: peer)) }
         let restore = { [unowned self] (copies: Int?) in
             guard manager.isOpen, origin.sessions[client] === session else { return }
             if let state = broker.sessions.finalState(of: client) {
@@ -214,7 +221,8 @@ package final class SessionServer {
                 let event = SessionEvent.expiredAfter(lastOperation: state.lastOperation, state.outcomes)
                 return origin.pipe.send(.events(client, [event], size: 0))
             }
-            guard let state = broker.sessions[client] else {
+            let state = broker.sessions[client]
+            guard state != nil || mayLackState else {
                 origin.sessions[client] = nil
                 return origin.pipe.send(expired)
             }
@@ -222,7 +230,7 @@ package final class SessionServer {
             sessions.updateValue(session, forKey: client)?.end { $0.suspend() }
             session.restore(attachment.channels, state, copies: copies ?? 0, accessIndex: accessIndex)
         }
-        manager.whenStored { [unowned self] _ in
+        manager.whenStored(for: mayLackState ? client : 0) { [unowned self] _ in
             let copies = manager.isOpen ? broker.sessions[client]?.outcomes.neededCopies ?? 0 : 0
             if copies == 0 { return restore(0) }
             let timeout = timeouts.attachCopies
@@ -260,8 +268,12 @@ package final class SessionServer {
         // A session that this leader has never seen is absent since an earlier term.
         let absentSince: Instant? = if let session = sessions[client] { session.absentSince } else { .zero }
         manager.endSession(client, absentSince: absentSince, keepsFinalState: keepsFinalState) { [unowned self] in
-            sessions.removeValue(forKey: client)?.end { $0.close(lastSeenTag: 0) }
+            forget(client)
         }
+    }
+
+    private func forget(_ client: QueueClient) {
+        sessions.removeValue(forKey: client)?.end { $0.close(lastSeenTag: 0) }
     }
 
     // MARK: For the sessions

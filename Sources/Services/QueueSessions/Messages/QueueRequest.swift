@@ -35,6 +35,16 @@ package enum QueueRequest: Equatable {
     /// Ends the connection, and waits for the deletion of its exclusive queues.
     case close
 
+    /// Whether the request needs its session in the replicated state, for claims or for its outcome.
+    var needsStoredSession: Bool {
+        switch self {
+        case .declareQueue(_, let isExclusive): isExclusive
+        case .purge, .deleteQueue, .resumeDeletion, .consume, .get: true
+        case .inspectQueue, .declareExchange, .inspectExchange, .deleteExchange, .bind, .unbind, .cancel, .sync, .close:
+            false
+        }
+    }
+
     /// Whether the request gives messages to its channel, which must therefore be open.
     var takesMessages: Bool {
         switch self {

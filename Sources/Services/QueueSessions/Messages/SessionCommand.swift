@@ -70,6 +70,10 @@ package enum ChannelOperation: Equatable {
         }
     }
 
+    var needsStoredSession: Bool {
+        if case .request(let request) = self { request.needsStoredSession } else { hasOutcome }
+    }
+
     var size: Int {
         switch self {
         case .publish(let batch), .stage(let batch): 64 + batch.bytes.count
@@ -120,7 +124,7 @@ package struct Attachment: Equatable {
         let isLeaving: Bool
     }
 
-    /// Whether no leader has confirmed the session yet.
+    /// Whether the node does not know that the session is in the replicated state.
     var isNew = true
     /// Whether the connection has ended, and waits only for the commit of its end.
     var isClosing = false

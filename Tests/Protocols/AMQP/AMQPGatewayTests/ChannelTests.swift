@@ -149,7 +149,7 @@ struct ChannelTests {
     /// A purge can take effect after a later publish. With its number, the next leader would repeat the publish.
     @Test func aSessionsProgressNeverGoesBack() throws {
         let cluster = try AMQPCluster()
-        _ = try cluster.connect()
+        try cluster.connect(declaring: "q").call(.publish("a"))
         let hub = cluster.gateway.hub
         let manager = try #require(hub.replica.leader?.queues)
         let session = try #require(hub.broker.sessions.clients.first)

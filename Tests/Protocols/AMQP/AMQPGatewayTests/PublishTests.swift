@@ -104,6 +104,7 @@ struct PublishTests {
         let cluster = try AMQPCluster(count: 3)
         let clients = try (0..<6).map { _ in try cluster.connect(declaring: "q") }
         try clients[1].call(.methods(.txSelect))
+        try clients[4].call(.get)
         cluster.isolateLeader()
         let inputs: [[ByteSlice]] = [
             [Self.confirm, .publish("a")], [.publish("b"), .methods(.txCommit)], [.get],

@@ -76,14 +76,14 @@ struct SlowLinkTests {
     }
 
     /// The messages before the session need twelve seconds to reach the followers.
-    @Test(.slow) func aRefusalBehindSlowCommitsDoesNotSayThatTheLeaderIsGone() throws {
+    @Test(.slow) func aNewConnectionDoesNotWaitForSlowCommits() throws {
         cluster.nodes.network.bandwidths[cluster.leader.id] = 500
         for _ in 1...6 { publisher.send(.publish(body)) }
         cluster.nodes.run(milliseconds: 500)
         let client = cluster.dial()
         client.send(.login(), .opening())
         cluster.nodes.run(milliseconds: 6_000)
-        #expect(client.socket.closeReason?.hasPrefix("CONNECTION_FORCED - the leader has not stored this") == true)
+        #expect(try client.replies().last?.method == .channelOpenOk && client.socket.closeReason == nil)
     }
 
     /// The deliveries hold up the statuses of the follower's other channels for seconds.

@@ -63,7 +63,7 @@ struct UnconfirmedTests {
         rig.cut()
         #expect(rig.hub.proxy.queues.unconfirmedCount == 1)
         let restored = try Broker(snapshot: .joined(leader.broker.encodeSnapshot()))
-        #expect(restored.sessions.expiredClients(on: rig.node.id.rawValue).count == (expires ? 1 : 0))
+        #expect(restored.sessions.expiredClients(on: rig.node.id.rawValue).count == (expires && isStored ? 1 : 0))
         rig.client.send(.publish("blocked"))
         rig.cluster.nodes.run(milliseconds: 300)
         #expect(try rig.client.ending() == "connection 320")
