@@ -58,7 +58,8 @@ enum Layers {
         "Operations": ["Bytes", "Ports", "Records", "Compression", "Broker", "Node", "Queues", "Access"],
         "QueueSessions": ["Bytes", "Ports", "Records", "Broker", "Node", "Queues", "Access", "Operations"],
         "LeaderProxy": [
-            "Bytes", "Ports", "Records", "Broker", "Node", "Queues", "Access", "Operations", "QueueSessions",
+            "Bytes", "Ports", "Records", "Compression", "Broker", "Node", "Queues", "Access", "Operations",
+            "QueueSessions",
         ],
         "GatewayCore": [
             "Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node", "Queues", "Access", "Operations",

@@ -8,13 +8,6 @@
         /// zlib's argument `windowBits`: the largest window, with the zlib header and trailer.
         private static let windowBits: Int32 = 15
 
-        /// Decompresses `body`. Throws if the bytes are damaged, or if the result has more than `limit` bytes.
-        package static func decompress(_ body: ByteSlice, limit: Int) throws(CompressionError) -> ByteSlice {
-            var output = Output(.gzip, limit: limit)
-            try Gzip.decompress(body, windowBits: windowBits, into: &output)
-            return output.writer.finish()
-        }
-
         package static func compress(_ body: ByteSlice) throws(CompressionError) -> ByteSlice {
             try Gzip.compress(body, windowBits: windowBits)
         }

@@ -42,10 +42,12 @@ struct CompressionTests {
             0x80, 0xb7, 0x01, 0xb6, 0x31, 0x4f, 0x58,
         ])
         let body = ByteSlice(utf8: String(repeating: "z", count: 5_000))
-        #expect(try Zlib.decompress(stream, limit: 5_000) == body)
-        #expect(try Zlib.decompress(Zlib.compress(body), limit: 5_000) == body)
-        #expect(throws: CompressionError.tooLarge(limit: 4_999)) { try Zlib.decompress(stream, limit: 4_999) }
-        #expect(throws: CompressionError.self) { try Zlib.decompress(stream.slice(0, 27), limit: 5_000) }
+        #expect(try DeflateBlocks.decompress(stream, limit: 5_000).plain == body)
+        #expect(try DeflateBlocks.decompress(Zlib.compress(body), limit: 5_000).plain == body)
+        #expect(throws: CompressionError.tooLarge(limit: 4_999)) {
+            try DeflateBlocks.decompress(stream, limit: 4_999).plain
+        }
+        #expect(throws: CompressionError.self) { try DeflateBlocks.decompress(stream.slice(0, 27), limit: 5_000).plain }
         #expect(Zlib.crc32(ByteSlice(utf8: "123456789")) == 0xcbf4_3926 && Zlib.crc32(.empty) == 0)
     }
 

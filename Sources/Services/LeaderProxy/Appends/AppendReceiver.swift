@@ -62,7 +62,7 @@ final class AppendReceiver: WriteTrackerDelegate {
         let owners = halfMessages?.owners(in: batch, for: id.key) ?? []
         if let owner = halfMessages?.firstWithoutRoom(of: owners) { return report(.exceedsQuota(owner: owner), id) }
         var write = Write(.quorum, acknowledgements)
-        // The batch is not compressed, so the check is short.
+        // The check is short, because a writer compresses no batch for a topic with such rules.
         let check = RecordRules(for: batch, topic: id.key.topic, replica).map {
             RecordCheck.job([.init(position: 0, rules: $0)], [batch], replica)()
         }

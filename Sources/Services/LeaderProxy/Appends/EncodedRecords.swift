@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastRecords
 
 /// Records that wait for their batch, in one buffer of their own. A `NewRecord` has several parts in memory, and each
@@ -6,6 +7,8 @@ import HoldfastRecords
 struct EncodedRecords {
     /// For each record: timestamp (i64), size of the content (u32), content as in a batch.
     private let bytes: ByteSlice
+    /// Compressed value of the only record; nil if there is none, or if there are several records.
+    let compressedValue: DeflateBlocks?
 
     /// Encodes `records`. `size` is the sum of their `maximumSize`.
     init(_ records: [NewRecord], size: Int) {
@@ -18,6 +21,7 @@ struct EncodedRecords {
             writer.patch(UInt32(writer.count - start), at: start - 4)
         }
         bytes = writer.finish()
+        compressedValue = records.count == 1 ? records[0].compressedValue : nil
     }
 
     func append(to builder: inout RecordBatchBuilder) {

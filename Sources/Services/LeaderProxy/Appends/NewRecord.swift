@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastRecords
 
 /// Record that is about to be appended, and has no offset yet.
@@ -13,6 +14,8 @@ package struct NewRecord: Equatable, Sendable {
 
     package var key: ByteSlice?
     package var value: ByteSlice?
+    /// The value as its producer has compressed it, which the record's batch may store instead.
+    package var compressedValue: DeflateBlocks?
     package var headers: [RecordHeader]
     /// Time of the record, in milliseconds since 1970.
     package var timestamp: Int64

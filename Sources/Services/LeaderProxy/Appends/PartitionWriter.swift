@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastOperations
 import HoldfastRecords
 
@@ -81,7 +82,11 @@ final class PartitionWriter {
         if appends.isEmpty { return nil }
         var builder = RecordBatchBuilder(
             producerId: producer.id, producerEpoch: producer.epoch, baseSequence: nextSequence, capacity: size)
-        for append in appends { append.records?.append(to: &builder) }
+        var compressed: [Int: DeflateBlocks] = [:]
+        for append in appends {
+            if let value = append.records?.compressedValue { compressed[builder.recordCount] = value }
+            append.records?.append(to: &builder)
+        }
         let id = BatchID(key: key, producer: producer, sequence: nextSequence, recordCount: Int32(builder.recordCount))
         if let last = batches.last?.id, last.producer != producer || last.sequence + last.recordCount != id.sequence {
             fatalError("batch \(id) does not follow the undecided batch \(last)")
@@ -98,7 +103,20 @@ final class PartitionWriter {
         for append in appends {
             if let login = append.permit.login, login != logins.last { logins.append(login) }
         }
-        return .append(id, deadline: deadline + clockOffset, logins, payload: builder.finish())
+        let batch = splice(compressed, into: builder.finish(), broker)
+        return .append(id, deadline: deadline + clockOffset, logins, payload: batch)
+    }
+
+    /// Puts compressed values into a batch, unless the leader's event loop would have to decompress it for a check.
+    private func splice(_ values: [Int: DeflateBlocks], into batch: ByteSlice, _ broker: Broker) -> ByteSlice {
+        guard !values.isEmpty, !broker.hasRecordRules(topic: key.topic),
+            batch.count <= broker.settings(ofTopic: key.topic).maximumMessageBytes
+        else { return batch }
+        do {
+            return try SplicedBatch.make(batch, values: values)
+        } catch {
+            fatalError("a new batch for \(key) cannot be read: \(error)")
+        }
     }
 
     /// Takes the appends for one batch from the queue. Only a single append may exceed `limit` bytes.

@@ -49,6 +49,15 @@ extension RecordRules {
     }
 }
 
+extension Broker {
+    /// Whether the topic has `RecordRules` for every compressed batch.
+    package func hasRecordRules(topic: UInt32) -> Bool {
+        let settings = settings(ofTopic: topic)
+        return settings.compacts || settings.isQueue || idSource(ofTopic: topic) != nil
+            || !settings.usesLogAppendTime && settings.timestampLimits.isStrict
+    }
+}
+
 /// Result of checking the records of one request against their `RecordRules`.
 package struct RecordCheck: Sendable {
     /// Partition whose records need the check.
@@ -63,7 +72,8 @@ package struct RecordCheck: Sendable {
         }
     }
 
-    /// Maximum size of the uncompressed records that the event loop checks itself for one request, in bytes.
+    /// Maximum size of the records that the event loop checks itself for one request, in bytes. The same limit applies
+    /// to the bytes that it decompresses.
     private static let maximumInlineBytes = 32 << 10
 
     /// Maximum number of times that a request is compressed again, because other requests have changed its duplicates.
@@ -78,11 +88,10 @@ package struct RecordCheck: Sendable {
     /// Whether the timestamps were checked against the clocks of a majority, and not only this node's clock.
     private let isTimeConfirmed: Bool
 
-    /// Checks the records. `time` is the range of plausible current times, in milliseconds since 1970.
-    private init(_ items: [Item], _ batches: [ByteSlice], at time: ClosedRange<Int64>, isTimeConfirmed: Bool) {
+    private init(_ items: [Item], _ batches: [ByteSlice], by first: RecordInspector, isTimeConfirmed: Bool) {
         self.items = items
         self.isTimeConfirmed = isTimeConfirmed
-        var inspector = RecordInspector(now: time)
+        var inspector = first
         for (item, batches) in zip(items, batches) {
             var ids = item.rules.hasher.map(ProducedIDs.init)
             let error = inspector.error(in: batches, item.rules, ids: &ids)
@@ -96,12 +105,16 @@ package struct RecordCheck: Sendable {
     {
         let time = replica.clusterClock.plausibleMilliseconds
         let isKnown = replica.clusterClock.isKnown
-        return { RecordCheck(items, batches, at: time, isTimeConfirmed: isKnown) }
+        return { RecordCheck(items, batches, by: RecordInspector(now: time), isTimeConfirmed: isKnown) }
     }
 
-    /// Whether the job for `batches` is short enough for the event loop.
-    package static func canRunInline(_ batches: [ByteSlice]) -> Bool {
-        batches.reduce(0) { $0 + $1.count } <= maximumInlineBytes && !batches.contains(where: RecordBatch.hasCompressed)
+    /// Does the work of `job` now; nil if it turns out to be too long for the event loop.
+    package static func inline(_ items: [Item], _ batches: [ByteSlice], _ replica: Replica) -> RecordCheck? {
+        guard batches.reduce(0, { $0 + $1.count }) <= maximumInlineBytes else { return nil }
+        let clock = replica.clusterClock
+        let inspector = RecordInspector(now: clock.plausibleMilliseconds, limit: maximumInlineBytes)
+        let check = RecordCheck(items, batches, by: inspector, isTimeConfirmed: clock.isKnown)
+        return check.errors.values.contains(.entryFull) ? nil : check
     }
 
     /// Makes the job that removes the duplicates from compressed batches; nil if the request can be appended now.

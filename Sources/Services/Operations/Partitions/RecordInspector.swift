@@ -4,8 +4,8 @@ import HoldfastCompression
 import HoldfastRecords
 
 /// Checks the records of one request. Records for a compacted topic must have keys, records for a queue must be valid
-/// messages, and timestamps must be within the topic's limits. Only small, uncompressed requests may be inspected on
-/// the event loop. All other requests share one worker thread, so the decompressed size per request is limited.
+/// messages, and timestamps must be within the topic's limits. Only small requests may be inspected on the event
+/// loop. All other requests share one worker thread, so the decompressed size per request is limited.
 ///
 /// A batch whose header understates its largest timestamp is corrected in place. Searches by time would miss it.
 struct RecordInspector {
@@ -15,7 +15,7 @@ struct RecordInspector {
     private static let maximumRequestBytes = 64 << 20
 
     /// Decompressed bytes that are still allowed for this request.
-    private var remainingBytes = Self.maximumRequestBytes
+    private var remainingBytes: Int
 
     /// Maximum number of message ids in one request. The event loop looks all of them up in one turn.
     private static let maximumIDs = 1 << 17
@@ -26,7 +26,10 @@ struct RecordInspector {
     /// Range that contains the present time, in milliseconds since 1970.
     private let now: ClosedRange<Int64>
 
-    init(now: ClosedRange<Int64>) { self.now = now }
+    init(now: ClosedRange<Int64>, limit: Int = maximumRequestBytes) {
+        self.now = now
+        remainingBytes = limit
+    }
 
     /// Returns the first error in `batches`; nil if there is none. Adds the batches to `ids`.
     mutating func error(in batches: ByteSlice, _ rules: RecordRules, ids: inout ProducedIDs?) -> BrokerError? {

@@ -157,7 +157,9 @@ struct OrderlyPopTests {
         let held = try pop()
         let codecs = held.map(\.systemFlags.codec)
         try #require(codecs == [.zlib, SystemFlags.Codec.none, SystemFlags.Codec.none])
-        let bodies = [try Zlib.decompress(held[0].body, limit: 8_000).text, held[1].body.text, held[2].body.text]
+        let bodies = [
+            try DeflateBlocks.decompress(held[0].body, limit: 8_000).plain.text, held[1].body.text, held[2].body.text,
+        ]
         let areIntact = bodies == [large, "small", large]
         let haveChecksums = held.allSatisfy { $0.bodyCRC == Zlib.crc32($0.body) & 0x7fff_ffff }
         #expect(areIntact && haveChecksums)

@@ -2,6 +2,7 @@ import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCompression
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastRocketMQWire
@@ -15,6 +16,21 @@ import Testing
 @testable import HoldfastRocketMQGateway
 
 struct PullTests {
+    @Test(arguments: [Int32(1), 0x101, 0x201]) func aCompressedBodyIsStoredAndPulledCompressed(flags: Int32) throws {
+        let cluster = try RocketMQCluster()
+        let client = try cluster.connect()
+        let body = ByteSlice(utf8: (0..<3_000).map { "line \($0 % 50)," }.joined())
+        let sent = try flags == 1 ? Zlib.compress(body) : Compression.compress(body, flags == 0x101 ? .lz4 : .zstd)
+        try client.call(.join("a"))
+        let before = try cluster.hub.replica.log.writtenBytes
+        #expect(try client.code(.send(bytes: sent) { $0.systemFlags = SystemFlags(rawValue: flags) }) == .success)
+        #expect(try cluster.hub.replica.log.writtenBytes - before < body.count / 10)
+        let message = try #require(try client.call(.pull(from: 0, waits: true)).pulled.first)
+        #expect(message.systemFlags == .zlib && message.body.count < body.count / 10)
+        #expect(message.bodyCRC == Zlib.crc32(message.body) & 0x7fff_ffff)
+        #expect(try DeflateBlocks.decompress(message.body, limit: 1 << 20).plain == body)
+    }
+
     @Test func aPullWaitsThroughAnElectionAndPastOtherTags() throws {
         let cluster = try RocketMQCluster()
         let (consumer, producer) = (try cluster.connect(), try cluster.connect())

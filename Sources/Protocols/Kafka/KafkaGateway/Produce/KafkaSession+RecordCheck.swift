@@ -15,18 +15,17 @@ extension KafkaSession {
             if recordCheck != nil { recordCheck = nil }
             return false
         }
-        if items == recordCheck?.items {
-            guard let job = recordCheck?.compressionJob(gateway.hub.replica) else { return false }
-            link.hold(frame, during: job) { [weak self] in self?.recordCheck = $0 }
-            return true
+        let replica = gateway.hub.replica
+        if items != recordCheck?.items {
+            let batches = items.map { request.partitions[$0.position].records ?? .empty }
+            recordCheck = RecordCheck.inline(items, batches, replica)
+            if recordCheck == nil { return hold(frame, during: RecordCheck.job(items, batches, replica)) }
         }
-        let batches = items.map { request.partitions[$0.position].records ?? .empty }
-        let check = RecordCheck.job(items, batches, gateway.hub.replica)
-        if RecordCheck.canRunInline(batches) {
-            recordCheck = check()
-            return false
-        }
-        link.hold(frame, during: check) { [weak self] in self?.recordCheck = $0 }
+        return recordCheck?.compressionJob(replica).map { hold(frame, during: $0) } ?? false
+    }
+
+    private func hold(_ frame: ByteSlice, during job: @escaping @Sendable () -> RecordCheck) -> Bool {
+        link.hold(frame, during: job) { [weak self] in self?.recordCheck = $0 }
         return true
     }
 

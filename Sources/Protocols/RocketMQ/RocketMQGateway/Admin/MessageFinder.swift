@@ -54,7 +54,7 @@ final class MessageFinder {
         reader.schedule(for: session.link, outlivesLink: true) { done in
             reader.read(key, from: offset, .init(), with: grant, connection: session.number) { result in
                 done()
-                guard case .success(let (records, _)) = result, let record = records.first, record.offset == offset
+                guard case .success(let (step, _)) = result, let record = step.records.first, record.offset == offset
                 else { return job.fail(result.error.map { RocketMQError($0) } ?? missing) }
                 var writer = ByteWriter()
                 MessageEncoder(topic, key, host).append(record, to: &writer)

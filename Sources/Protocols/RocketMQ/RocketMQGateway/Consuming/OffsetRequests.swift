@@ -163,10 +163,10 @@ final class OffsetRequests {
             reader.read(key, from: offset, .init(), with: read, connection: responder.session.number) {
                 [unowned self] result in
                 switch grant.isValid ? result : .failure(.refused(.notAllowed(.topic))) {
-                case .success(let (records, next)) where records.isEmpty && next > offset:
+                case .success(let (step, next)) where step.records.isEmpty && next > offset:
                     findFirstTime(key, from: next, grant, responder)
-                case .success(let (records, _)):
-                    responder.respond(fields: TimestampResponse(timestamp: records.first?.timestamp ?? -1).fields)
+                case .success(let (step, _)):
+                    responder.respond(fields: TimestampResponse(timestamp: step.records.first?.timestamp ?? -1).fields)
                 case .failure(let error): responder.fail(RocketMQError(error))
                 }
                 done()

@@ -272,7 +272,7 @@ private final class Pull: LongPollRequest {
             [self] result in
             switch result {
             case .success where !grant.group.isValid: fail(RocketMQError(.refused(.notAllowed(.group))))
-            case .success(let (records, next)): onRead(records, nextOffset: next)
+            case .success(let (step, next)): onRead(step, nextOffset: next)
             case .failure(.refused(.offsetOutOfRange)): respondWithLogStart()
             case .failure(let error): fail(RocketMQError(error))
             }
@@ -280,7 +280,8 @@ private final class Pull: LongPollRequest {
         }
     }
 
-    private func onRead(_ records: [Record], nextOffset: Int64) {
+    private func onRead(_ step: RecordCursor.Step, nextOffset: Int64) {
+        let records = step.records
         hasSkipped = hasSkipped || nextOffset > offset
         offset = nextOffset
         // If the read has returned no messages before the partition's end, respond with `pullRetryImmediately`. That
@@ -289,7 +290,7 @@ private final class Pull: LongPollRequest {
         if records.isEmpty { return isAtEnd ? advance() : respond(.pullRetryImmediately) }
         let encoder = MessageEncoder(topic, key, session.storeHost)
         var writer = ByteWriter(capacity: records.reduce(0) { $0 + 320 + ($1.value?.count ?? 0) })
-        for record in records { encoder.append(record, to: &writer) }
+        for record in records { encoder.append(record, zlibBody: step.zlibBodies[record.offset], to: &writer) }
         session.gateway.traffic.countOut(Int64(records.count), bytes: writer.count, topic: key.topic)
         session.gateway.meter.count(
             .delivered, topic: key.topic, group: group, messages: records.count, bytes: writer.count)

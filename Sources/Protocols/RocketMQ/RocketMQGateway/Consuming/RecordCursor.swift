@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastNode
 import HoldfastOperations
 import HoldfastRecords
@@ -24,6 +25,8 @@ struct RecordCursor: Sendable {
     /// The result of one step.
     struct Step: Sendable {
         var records: [Record] = []
+        /// Values of `records` that are stored compressed, in the zlib format, by offset.
+        var zlibBodies: [Int64: ByteSlice] = [:]
         /// Cost of the step, in units of about one byte copied.
         var work = 0
         /// Whether the step has stopped at a batch that takes too long for the event loop.
@@ -33,6 +36,7 @@ struct RecordCursor: Sendable {
     private struct Batch {
         let stored: StoredBatch
         var records: RecordIterator
+        let spliced: SplicedBatch?
 
         /// Memory of the decompressed records, in bytes; 0 if the batch is not compressed.
         var decompressedBytes: Int { stored.isCompressed ? records.body.storage.capacity : 0 }
@@ -81,6 +85,9 @@ struct RecordCursor: Sendable {
             if limits.filter.matchesAll || record.lacksHeaders || limits.filter.matches(record, cost: &step.work) {
                 guard bytes + size <= (step.records.isEmpty ? limits.firstBytes : limits.bytes) else { break }
                 step.records.append(record)
+                if let spliced = batch?.spliced {
+                    step.zlibBodies[record.offset] = record.value.flatMap(spliced.zlibStream)
+                }
                 bytes += size
                 step.work += size
             }
@@ -106,10 +113,11 @@ struct RecordCursor: Sendable {
         rest = rest.dropFirst(header.totalLength)
         step.work += Self.overhead
         do {
-            var records = try stored.records()
+            let spliced = SplicedBatch(stored.bytes, header)
+            var records = try spliced.map { RecordIterator(header: header, body: $0.body) } ?? stored.records()
             if stored.isCompressed { step.work += records.body.count }
             try records.skip(before: offset, cost: Self.overhead, work: &step.work)
-            batch = Batch(stored: stored, records: records)
+            batch = Batch(stored: stored, records: records, spliced: spliced)
         } catch {
             step.work = Self.maximumWork
             setPlaceholder(for: stored)

@@ -11,7 +11,7 @@ import HoldfastRocketMQWire
 /// Reads single records of partitions from this node's log. It leaves out open and aborted transactions. Few reads run
 /// at a time, clients take turns, and one turn of the event loop does a limited amount of decoding.
 final class RecordReader {
-    typealias Completion = (Result<(records: [Record], nextOffset: Int64), OperationError>) -> Void
+    typealias Completion = (Result<(step: RecordCursor.Step, nextOffset: Int64), OperationError>) -> Void
 
     /// Maximum `RecordCursor.Step.work` in one turn of the event loop.
     private static let workPerTurn = 4 << 20
@@ -99,7 +99,7 @@ final class RecordReader {
                 return completion(.failure(.refused(error)))
             }
             cursors.put(cursor, key)
-            completion(.success((step.records, cursor.offset)))
+            completion(.success((step, cursor.offset)))
         }
         var cursor = start
         let step = cursor.step(limits, isOnEventLoop: true)

@@ -132,8 +132,8 @@ final class SendBacks {
             reader.read(sendBack.locator.key, from: offset, .init(), with: grant, connection: connection) {
                 [unowned self] result in
                 switch result {
-                case .success(let (records, _)) where records.first?.offset == offset:
-                    store(records[0], of: topic, sendBack)
+                case .success(let (step, _)) where step.records.first?.offset == offset:
+                    store(step.records[0], of: topic, sendBack)
                 case .failure(.unreadable): paused.append(sendBack)
                 // The client must keep its message, so a lost permission must not pass for a missing original.
                 case .failure(let error) where error.isForbidden: end(sendBack, RocketMQError(error))

@@ -17,6 +17,8 @@ struct DecodedSend: Sendable {
     var records: [NewRecord] = []
     /// Size of the bodies and properties, in bytes.
     var bytes = 0
+    /// Cost of the decoding, in units of about one byte decompressed.
+    var work: Int = 0
     var delay: Delay?
     /// Whether the message waits for the producer's commit.
     var isHalf = false
@@ -49,10 +51,12 @@ struct SendDecoder: Sendable {
 
     /// Decodes the send; nil if the body has more than `limit` bytes, or decompresses to more.
     func decode(limit: Int) throws(RocketMQError) -> DecodedSend? {
-        guard let body = try plainBody(limit: limit) else { return nil }
-        var send = DecodedSend(bytes: body.count + properties.bytes.count)
+        guard let (body, blocks) = try plainBody(limit: limit) else { return nil }
+        let size = body.count + properties.bytes.count
+        var send = DecodedSend(bytes: size, work: size)
         guard isBatch else {
             try add(body, properties, flag: envelope.flag, to: &send)
+            if isCompressed, send.delay == nil, !send.isHalf { try keepCompression(blocks, of: body, in: &send) }
             return send
         }
         for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) {
@@ -77,18 +81,34 @@ struct SendDecoder: Sendable {
         }
     }
 
-    private func plainBody(limit: Int) throws(RocketMQError) -> ByteSlice? {
+    /// Lets the record stay compressed, if that halves its size. Only gzip is readable for all of Kafka's clients, so a
+    /// body with another codec is compressed again.
+    private func keepCompression(_ given: DeflateBlocks?, of body: ByteSlice, in send: inout DecodedSend)
+        throws(RocketMQError)
+    {
+        guard body.count >= MessageEncoder.minimumCompressedBytes, self.body.count < body.count / 2 else { return }
+        if given == nil { send.work += 4 * body.count }
+        do throws(CompressionError) {
+            let blocks = if let given { given } else { try DeflateBlocks.compress(body) }
+            if blocks.bytes.count < body.count / 2 { send.records[0].compressedValue = blocks }
+        } catch {
+            throw .unavailable("the body cannot be compressed: \(error)")
+        }
+    }
+
+    private func plainBody(limit: Int) throws(RocketMQError) -> (ByteSlice, DeflateBlocks?)? {
         guard let codec else { throw .illegal("the compression of the body is unknown") }
         guard body.count <= limit else { return nil }
         do throws(CompressionError) {
             switch codec {
-            case .none: return body
+            case .none: return (body, nil)
             // A copy frees the rest of the codec's buffer, which is much larger than a small body.
-            case .zlib where acceptsGzip && body.count > 2 && body.uint16(at: 0) == 0x1f8b:
-                return try Compression.decompress(body, .gzip, limit: limit).detached()
-            case .zlib: return try Zlib.decompress(body, limit: limit).detached()
-            case .lz4: return try Compression.decompress(body, .lz4, limit: limit).detached()
-            case .zstd: return try Compression.decompress(body, .zstd, limit: limit).detached()
+            case .zlib:
+                let isGzip = acceptsGzip && body.count > 2 && body.uint16(at: 0) == 0x1f8b
+                let (plain, blocks) = try DeflateBlocks.decompress(body, isGzip: isGzip, limit: limit)
+                return (plain.detached(), blocks)
+            case .lz4: return (try Compression.decompress(body, .lz4, limit: limit).detached(), nil)
+            case .zstd: return (try Compression.decompress(body, .zstd, limit: limit).detached(), nil)
             }
         } catch {
             if case .tooLarge = error { return nil }

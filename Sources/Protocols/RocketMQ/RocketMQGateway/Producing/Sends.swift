@@ -298,7 +298,7 @@ final class Sends {
             // A failed attempt costs time, too.
             inlineBytes += Self.maximumInlineBytes
             if let send = try decoder.decode(limit: Self.maximumInlineBytes) {
-                inlineBytes += send.bytes - Self.maximumInlineBytes
+                inlineBytes += send.work - Self.maximumInlineBytes
                 return send
             }
         }

@@ -14,7 +14,7 @@ struct MessageEncoder {
     /// Maximum size of a body, in bytes. Java clients close the connection at a frame of 16 MiB.
     static let maximumBodyBytes = 15 << 20
     /// Size from which a body is worth compressing, in bytes. It is the default of Java's producer.
-    private static let minimumCompressedBytes = 4 << 10
+    static let minimumCompressedBytes = 4 << 10
     static let omissionProperty: ByteString = "HOLDFAST_OMITTED"
     /// Value of the property `MSG_REGION`. Java 5 drops the consumer's trace of a message without a region.
     static let region: ByteString = "DefaultRegion"
@@ -48,7 +48,14 @@ struct MessageEncoder {
     /// place of a message of the requested topic.
     func earlierFailures(of message: StoredMessage) -> UInt32 { requested == nil ? 0 : UInt32(message.reconsumeTimes) }
 
-    func append(_ record: Record, to writer: inout ByteWriter) { message(record).encode(into: &writer) }
+    /// `zlibBody` is the record's value in the zlib format, if it is stored that way.
+    func append(_ record: Record, zlibBody: ByteSlice? = nil, to writer: inout ByteWriter) {
+        var sent = record
+        sent.value = zlibBody ?? record.value
+        var message = message(sent)
+        if zlibBody != nil { message.systemFlags = .zlib }
+        message.encode(into: &writer)
+    }
 
     func message(_ record: Record) -> StoredMessage { message(record, receipt: nil) }
 

@@ -23,7 +23,7 @@ package struct MessageEnvelope: Equatable, Sendable {
     package var retryCount: Int32 = 0
     /// Number of the session that has sent a half message; nil for other messages.
     var sender: UInt64?
-    /// Whether the producer has compressed the body. The record has it decompressed, for the other protocols.
+    /// Whether the producer has compressed the body. The record's value is the decompressed body.
     var wasCompressed = false
 
     package init(flag: Int32, bornTimestamp: Int64, bornAddress: UInt32, retryCount: Int32) {

@@ -5,6 +5,8 @@ import HoldfastCompression
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastTestGateways
@@ -60,6 +62,15 @@ struct DedupTests {
         let header = try RecordBatchHeader(stored)
         var records = RecordIterator(header: header, body: try Compression.records(of: stored, header))
         #expect(try (0..<3).map { _ in try records.next()?.offset } == [1, 3, nil] && header.codec == codec)
+    }
+
+    @Test func smallCompressedBatchesNeedNoWorkerAndShareAnEntry() throws {
+        let log = cluster.gateways[leader].node.replica.log
+        let before = log.lastIndex
+        for letters in ["ab", "cd", "ef"] { try client.send(.one(try batch(letters, .zstd), to: "t")) }
+        #expect(cluster.cluster.members[leader].queue.pendingReads == 0)
+        cluster.turn()
+        #expect(log.lastIndex == before + 1)
     }
 
     @Test func aDuplicateWaitsForTheMajorityDespiteAcksOfOne() throws {
