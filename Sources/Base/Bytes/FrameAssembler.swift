@@ -14,7 +14,7 @@ extension FrameError: CustomStringConvertible {
 /// Splits a byte stream from a Kafka client or a node into frames. A frame begins with its length: 4 bytes, big-endian.
 /// Small frames are slices of a shared receive buffer. A larger frame gets its own memory. This memory grows with the
 /// bytes that have arrived, because the announced length may be false.
-@usableFromInline package struct FrameAssembler {
+@usableFromInline package struct FrameAssembler: Sendable {
     /// Maximum length of a frame, in bytes. The owner may raise it after the sender has proved its identity.
     package var maximumFrame: Int
     /// Whether a large frame gets all its memory at once, which saves copies. Only for the responses to a client.
@@ -90,6 +90,9 @@ extension FrameError: CustomStringConvertible {
         else { return nil }
         return length
     }
+
+    /// Whether a `largeFrame` has begun, and is not complete.
+    package var awaitsLargeFrame: Bool { largeFrame.map { bufferedBytes < 4 + $0 } ?? false }
 
     private var announcedLength: Int32? {
         guard tail - head >= 4 else { return nil }

@@ -47,6 +47,8 @@ package struct Configuration: Sendable {
     let memory: MemoryBudget
     package var dedupBytes: Int
     package var commitTarget: Duration
+    /// Nil if the number follows from the cores.
+    package var receiverThreads: Int?
     package var maximumRequestBytes: Int
     package var arrivingRequestBytes: Int
     package var maximumConnections: Int
@@ -107,6 +109,7 @@ package struct Configuration: Sendable {
         memory = try MemoryBudget(values)
         dedupBytes = try memory.limit("dedup-bytes", of: values)
         commitTarget = .milliseconds(try values.integer("commit-target-ms"))
+        receiverThreads = values.isGiven("receiver-threads") ? try values.integer("receiver-threads") : nil
         maximumRequestBytes = try values.integer("max-request-bytes")
         arrivingRequestBytes = try memory.limit("arriving-request-bytes", of: values)
         maximumConnections = try values.integer("max-connections")

@@ -98,6 +98,11 @@ package struct Setting: Sendable {
                 + "(default: the memory of the machine or container)",
             in: MemoryBudget.minimumBytes...(1 << 50)),
         Setting(
+            "receiver-threads", "N",
+            "threads that receive and decrypt large requests; 0 leaves that to the event loop "
+                + "(default: half of the cores, up to 8; 0 below four cores)",
+            in: 0...64),
+        Setting(
             "arriving-request-bytes", "BYTES",
             "total memory for incoming requests over 128 KB; gRPC clients have a separate pool of this size",
             "268435456", in: mebibyte...tebibyte),

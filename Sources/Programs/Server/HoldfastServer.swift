@@ -54,7 +54,7 @@ package final class HoldfastServer {
         let disk = try Self.disk { () throws(DiskError) in try SystemDisk(root: configuration.data, creating: false) }
         try Self.disk { () throws(DiskError) in try disk.requireNotAbandoned() }
         try Self.upgrade(disk, configuration, logger)
-        let queue = try Self.startThreads(for: loop, disk)
+        let queue = try Self.startThreads(for: loop, disk, configuration)
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         if configuration.formatsItself { try NodeBootstrap.formatIfEmpty(disk, configuration, loop, logger) }
@@ -175,6 +175,7 @@ package final class HoldfastServer {
     private func scheduleTick() {
         loop.schedule(after: .milliseconds(runtime.node.settings.tickMilliseconds)) { [unowned self] in
             runtime.tick()
+            queue.expectReaders(isLeader: runtime.node.replica.isLeader)
             listeners.followHub()
             admin.api.context.startup?.tick()
             shutdown.tick()
@@ -385,9 +386,13 @@ extension HoldfastServer {
 }
 
 extension HoldfastServer {
-    private static func startThreads(for loop: EventLoop, _ disk: SystemDisk) throws(ServerError) -> SystemDiskQueue {
+    private static func startThreads(for loop: EventLoop, _ disk: SystemDisk, _ configuration: Configuration)
+        throws(ServerError) -> SystemDiskQueue
+    {
         try system { () throws(SystemError) in
             try SenderPool(loop: loop)
+            let receivers = configuration.receiverThreads ?? ReceiverPool.defaultThreads
+            if receivers > 0 { try ReceiverPool(loop: loop, threads: receivers) }
             return try SystemDiskQueue(loop: loop, disk: disk)
         }
     }

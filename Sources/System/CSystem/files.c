@@ -52,6 +52,10 @@ void holdfast_prefetch(int fd, uint64_t offset, uint64_t count) {
     (void)posix_fadvise(fd, (off_t)offset, (off_t)count, POSIX_FADV_WILLNEED);
 }
 
+void holdfast_drop_pages(int fd, uint64_t offset, uint64_t count) {
+    (void)posix_fadvise(fd, (off_t)offset, (off_t)count, POSIX_FADV_DONTNEED);
+}
+
 ssize_t holdfast_pwrite_pieces(int fd, const struct holdfast_piece *pieces, int count, uint64_t offset) {
     RETRY(ssize_t, pwritev(fd, (const struct iovec *)pieces, count, (off_t)offset))
 }

@@ -197,6 +197,11 @@ int holdfast_unsent_bytes(int fd) {
     return ioctl(fd, SIOCOUTQNSD, &bytes) == 0 ? bytes : -errno;
 }
 
+int holdfast_unread_bytes(int fd) {
+    int bytes = 0;
+    return ioctl(fd, SIOCINQ, &bytes) == 0 ? bytes : -errno;
+}
+
 int holdfast_reset_on_close(int fd) {
     struct linger none = {.l_onoff = 1, .l_linger = 0};
     return setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none) == 0 ? 0 : -errno;

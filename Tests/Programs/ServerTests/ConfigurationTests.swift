@@ -206,6 +206,7 @@ import Testing
         (["--secure-host", "0.0.0.0", "--sasl-port-offset", "2"], "0.0.0.0:9094: set kafka-advertise"),
         (["--kafka-advertise", "h:65535", "--sasl-port-offset", "2"], "no port above 65535"),
         (["--unsafe-cut-file", "cuts", "--peer-listen", "0.0.0.0:1"], "only for a cluster on one machine"),
+        (["--receiver-threads", "65"], "receiver-threads"),
         (["--segment-bytes", "2000000"], "must not exceed segment-bytes"), (["--config", "absent"], "absent cannot"),
     ]) func mistakesAreNamed(_ extra: [String], _ expected: String) {
         let said = complaint(Self.minimum + extra)

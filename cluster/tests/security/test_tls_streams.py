@@ -30,9 +30,9 @@ def options(certificates):
     return options_without_rules(certificates)
 
 
-@pytest.fixture
-def node(new_cluster, options):
-    (node,) = new_cluster(nodes=1, serve_options=options).nodes
+@pytest.fixture(params=(0, 2), ids=("loop", "receivers"))
+def node(new_cluster, options, request):
+    (node,) = new_cluster(nodes=1, serve_options=(*options, f"--receiver-threads={request.param}")).nodes
     create_topic([node.kafka_port], "t", 1)
     return node
 

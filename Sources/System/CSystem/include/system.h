@@ -93,6 +93,8 @@ int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_
 int holdfast_set_unsent_limit(int fd, int bytes);
 /// Returns the number of written bytes that the kernel has not sent yet.
 int holdfast_unsent_bytes(int fd);
+/// Returns the number of received bytes that wait in the kernel.
+int holdfast_unread_bytes(int fd);
 /// Makes a close discard the unsent bytes, and reset the connection.
 int holdfast_reset_on_close(int fd);
 /// Makes the kernel resend a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
@@ -138,6 +140,8 @@ ssize_t holdfast_pread(int fd, void *bytes, size_t count, uint64_t offset);
 ssize_t holdfast_pread_cached(int fd, void *bytes, size_t count, uint64_t offset);
 /// Starts to read a range into the page cache. It is a hint, so it reports no error.
 void holdfast_prefetch(int fd, uint64_t offset, uint64_t count);
+/// Removes the clean pages of a range from the page cache. It is a hint, so it reports no error.
+void holdfast_drop_pages(int fd, uint64_t offset, uint64_t count);
 ssize_t holdfast_pwrite_pieces(int fd, const struct holdfast_piece *pieces, int count, uint64_t offset);
 int holdfast_fdatasync(int fd);
 int holdfast_fsync(int fd);

@@ -17,6 +17,7 @@ final class LogWriter {
     private let deleter: FileDeleter
     private let direct = DirectAppends()
     private var zeroFiller = ZeroFiller()
+    private var pages: WrittenPages = WrittenPages()
     private var run: PendingWrite?
     private var lastSynced: FileLocation?
     private(set) var hasFailed = false
@@ -86,6 +87,15 @@ final class LogWriter {
         return group.batches.map { .finished(token: $0.token) }
     }
 
+    /// Call this after `execute`, once its completions are on their way. Frees the pages of large appends, unless they
+    /// are `kept`.
+    func freePages(unless kept: Bool) {
+        guard let (file, range) = pages.take(), !kept,
+            case .success(let open) = Result(catching: { try disk.openFile(file, "fadvise") })
+        else { return }
+        holdfast_drop_pages(open.descriptor, range.lowerBound, range.upperBound - range.lowerBound)
+    }
+
     private func perform(_ step: DiskOperation, _ position: Int) throws(StepError) {
         if case .write(let file, let offset, let pieces) = step {
             return try gather(file, offset, pieces, position)
@@ -136,6 +146,7 @@ final class LogWriter {
             } else {
                 try file.write(offset: write.offset, write.pieces)
                 direct.recordCachedWrite(write.pieces, from: write.offset, to: write.end, of: write.file)
+                pages.onWrite(write.offset..<write.end, of: write.file)
             }
             let now = SystemClock.now
             try zeroFiller.onWrite(from: write.offset, to: write.end, of: write.file, file, at: now)
@@ -149,6 +160,7 @@ final class LogWriter {
         let start = SystemClock.now
         let open = try retryingIfMissing { () throws(DiskError) in try disk.openFile(file, "fdatasync") }
         try open.flush()
+        pages.onSync(of: file)
         metrics.syncTimes.record(SystemClock.now - start)
         if let lastSynced, lastSynced.file == file, lastSynced.isUnchanged { return }
         if disk.missingPath(of: file) != nil { try rewriteMissingFiles() }

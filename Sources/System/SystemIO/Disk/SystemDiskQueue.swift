@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
+import Synchronization
 
 /// Asynchronous disk of a node, with these threads:
 /// - The log writer runs batches of operations (group commit).
@@ -31,6 +32,14 @@ package final class SystemDiskQueue: DiskQueue {
     private let recordReaders: RecordReaders
     private var deletionFailures: Mailbox<DiskError>
     private var threads: [WorkerThread] = []
+    private let readers: Readers = Readers()
+    /// Time until which a client counts as a reader of this node.
+    private var isReadUntil: Instant = .zero
+
+    private final class Readers: Sendable {
+        /// Whether clients will probably read what is written now.
+        let areExpected: Atomic<Bool> = Atomic(true)
+    }
 
     private enum ReadWork: Sendable {
         case read(DiskFile, offset: UInt64, count: Int, token: UInt64)
@@ -77,6 +86,14 @@ package final class SystemDiskQueue: DiskQueue {
         recordReaders.shutDown()
     }
 
+    /// Call this regularly. Large appends stay in the page cache only on a leader, and for some minutes after a client
+    /// has read from the disk.
+    package func expectReaders(isLeader: Bool) {
+        readers.areExpected.store(isLeader || loop.now < isReadUntil, ordering: .relaxed)
+    }
+
+    private func onClientRead() { isReadUntil = loop.now + .seconds(300) }
+
     package func submit(_ operations: [DiskOperation], token: UInt64) {
         pendingBatches += 1
         batches.add(DiskBatch(token: token, operations: operations))
@@ -98,12 +115,14 @@ package final class SystemDiskQueue: DiskQueue {
     }
 
     package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
+        onClientRead()
         recordReaders.run({ Self.read(file, offset: offset, count: count, token: token, from: $0) }) {
             [completions] in completions.post($0)
         }
     }
 
     package func readRecords(_ job: @escaping @Sendable (any FileReader) -> Void, token: UInt64) {
+        onClientRead()
         recordReaders.run(job) { [completions] in completions.post(.job(token: token, nil)) }
     }
 
@@ -140,7 +159,9 @@ extension SystemDiskQueue {
         let deleter = FileDeleter(disk: disk)
         let failures = deletionFailures
         threads.append(
-            try WorkerThread("log-writer") { Self.writeLog(batches, disk, metrics, deleter, completions) })
+            try WorkerThread("log-writer") { [readers] in
+                Self.writeLog(batches, disk, metrics, deleter, readers, completions)
+            })
         threads.append(
             try WorkerThread("file-deleter") { deleter.run { failures.post($0) } })
         threads.append(
@@ -155,7 +176,7 @@ extension SystemDiskQueue {
 
     private static func writeLog(
         _ batches: WorkQueue<DiskBatch>, _ disk: SystemDisk, _ metrics: DiskMetrics, _ deleter: FileDeleter,
-        _ completions: Mailbox<DiskCompletion>
+        _ readers: Readers, _ completions: Mailbox<DiskCompletion>
     ) {
         defer { deleter.close() }
         let writer = LogWriter(disk: disk, metrics: metrics, deleter: deleter)
@@ -165,6 +186,7 @@ extension SystemDiskQueue {
         }
         while let taken = batches.takeAll() {
             if !writer.hasFailed { completions.post(contentsOf: writer.execute(taken)) }
+            writer.freePages(unless: readers.areExpected.load(ordering: .relaxed))
         }
     }
 

@@ -21,6 +21,7 @@ package final class EventLoop: Clock {
 
     /// Threads for large output; nil if the loop sends everything itself. File ranges need them.
     package internal(set) var senders: SenderPool?
+    package internal(set) var receivers: ReceiverPool?
 
     let waker: Waker
     private let epoll: Int32

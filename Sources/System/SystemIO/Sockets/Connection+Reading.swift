@@ -4,13 +4,17 @@ import HoldfastCSystem
 
 extension Connection {
     func readSocket() {
-        if settings.reportsFirstByte, !reportFirstByte() { return }
+        if isReceiving || settings.reportsFirstByte && !reportFirstByte() { return }
         switch settings.receive {
         case .frames: readFrames()
         case .raw: readRaw()
         }
+        finishReading()
+    }
+
+    private func finishReading() {
         if let lateInputEnd, bytesReceived > lateInputEnd { return close() }
-        guard let tls, deliversInput else { return }
+        guard let tls, deliversInput, !isReceiving else { return }
         let error = tls.expect((assembler.largeFrame ?? 0) - assembler.bufferedBytes)
         if error != 0 { return close(.failed(SystemError("configuring the socket", peer, errno: error))) }
         queueBufferedRead()
@@ -18,7 +22,7 @@ extension Connection {
 
     /// Continues reading soon if TLS has taken more input from the socket than it has delivered.
     func queueBufferedRead() {
-        guard let tls, tls.hasBufferedInput, deliversInput, interest.contains(.readable), !tls.isReadQueued
+        guard let tls, interest.contains(.readable), tls.hasBufferedInput, deliversInput, !tls.isReadQueued
         else { return }
         tls.isReadQueued = true
         loop.soon {
@@ -34,6 +38,7 @@ extension Connection {
         guard deliversInput, !isReadingPaused, !isPostponed else { return }
         var budget = settings.readBudget
         while budget > 0, mayReceiveFrame() {
+            if let receivers = loop.receivers, needsReceiver { return lendInput(to: receivers) }
             let (count, isFull) = fillAssembler()
             guard count > 0 else { return }
             deliverFrames()
@@ -84,7 +89,11 @@ extension Connection {
 
     /// Reads into `buffer` and returns the number of bytes; 0 if there are none, or if the connection has ended.
     func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let count = tls?.receive(into: buffer) ?? holdfast_receive(descriptor, buffer.baseAddress, buffer.count)
+        onRead(tls?.receive(into: buffer) ?? holdfast_receive(descriptor, buffer.baseAddress, buffer.count))
+    }
+
+    /// Handles the result of a read, which may be a negative errno. Returns the number of bytes.
+    @discardableResult private func onRead(_ count: Int) -> Int {
         if count > 0 {
             countReceived(count)
             loop.updateInputTime()
@@ -128,6 +137,42 @@ extension Connection {
         } catch {
             return frames
         }
+    }
+
+    // MARK: Receiver threads
+
+    private var needsReceiver: Bool {
+        state == .open && !settings.isPeer && assembler.awaitsLargeFrame
+            && holdfast_unread_bytes(descriptor) >= ReceiverPool.minimumBytes
+    }
+
+    private func lendInput(to receivers: ReceiverPool) {
+        isReceiving = true
+        updateInterest()
+        receivers.receive(into: assembler, from: descriptor, tls: tls, id: id) { self.takeInputBack($0) }
+    }
+
+    private func takeInputBack(_ result: ReceiverPool.Result) {
+        isReceiving = false
+        guard state != .closed else {
+            if !isLent { holdfast_close(descriptor) }
+            return
+        }
+        if state == .open || lateInputEnd != nil {
+            let limit = assembler.maximumFrame
+            assembler = result.assembler
+            assembler.maximumFrame = limit
+            if result.received > 0 { onRead(result.received) }
+        }
+        if let end = result.end {
+            if deliversInput { onRead(end) }
+            finishReading()
+        } else if deliversInput, !isInputBlocked, claimTurn() {
+            readSocket()
+        } else {
+            finishReading()
+        }
+        updateInterest()
     }
 
     // MARK: Fair scheduling

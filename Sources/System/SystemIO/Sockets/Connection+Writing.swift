@@ -98,7 +98,7 @@ extension Connection: TurnFlushable {
     private func takeSocketBack(_ result: SenderPool.Result) {
         isLent = false
         guard state != .closed else {
-            holdfast_close(descriptor)
+            if !isReceiving { holdfast_close(descriptor) }
             return
         }
         output.advance(result.sent)

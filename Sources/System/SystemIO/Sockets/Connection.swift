@@ -42,6 +42,8 @@ package final class Connection {
     var isBlocked = false
     /// Whether a sender thread has the socket.
     var isLent = false
+    /// Whether a receiver thread reads from the socket.
+    var isReceiving: Bool = false
     var reachabilityTimer: TimerID?
     /// Last result of `transmittedBytes`; nil without `limitUnsent`.
     private var transmitted: Int?
@@ -119,7 +121,7 @@ package final class Connection {
     /// Whether input has arrived that the handler has not got yet. The end of the input counts, too.
     package var hasUnreadInput: Bool {
         guard isOpen else { return false }
-        return assembler.bufferedBytes > 0 || tls?.hasBufferedInput == true
+        return isReceiving || assembler.bufferedBytes > 0 || tls?.hasBufferedInput == true
             || holdfast_poll_one(descriptor, UInt32(HOLDFAST_READABLE), 0) > 0
     }
 
@@ -197,9 +199,9 @@ extension Connection {
         output.removeAll()
         endLargeFrame()
         loop.unregister(descriptor)
-        if isLent {
+        if isLent || isReceiving {
             // `shutdown` ends a running job. Do not close the descriptor yet: a new connection could get the same
-            // number while the sender thread still writes. `takeSocketBack` closes it.
+            // number while a thread still uses it. The end of the last job closes it.
             holdfast_shutdown(descriptor)
         } else {
             holdfast_close(descriptor)
@@ -263,7 +265,9 @@ extension Connection {
     func updateInterest() {
         guard state != .closed else { return }
         var wanted: Readiness = []
-        if deliversInput ? !isInputBlocked && !isPostponed : state == .lingering { wanted.insert(.readable) }
+        if !isReceiving, deliversInput ? !isInputBlocked && !isPostponed : state == .lingering {
+            wanted.insert(.readable)
+        }
         if isBlocked { wanted.insert(.writable) }
         // epoll reports a reset even with an empty interest set. Edge-triggered mode reports it only once.
         if closing.isReset, wanted.isEmpty { wanted = .edges }
@@ -279,6 +283,7 @@ extension Connection {
 extension Connection: EventHandler {
     package func ready(_ events: Readiness) {
         if state == .lingering {
+            if isReceiving { return }
             if !deliversInput { return drainLingering() }
             if isInputBlocked, events.contains(.broken) { return close(.closedByPeer) }
         }

@@ -6,7 +6,7 @@ import Synchronization
 /// TLS connection whose handshake is complete. Its methods stand in for recv, sendmsg and sendfile: they return a
 /// number of plaintext bytes, or a negative errno.
 ///
-/// The event loop may receive while a sender thread sends. `lock` protects the state that both use. A sender holds it
+/// One thread may receive while another one sends. `lock` protects the state that both use. A sender holds it
 /// for one record at a time, and not during its system calls, so that it does not stall the loop.
 package final class TLSStream: @unchecked Sendable {
     /// Maximum plaintext of one record, in bytes (RFC 8446, §5.1).
@@ -19,7 +19,7 @@ package final class TLSStream: @unchecked Sendable {
     /// Subject of the other side's certificate (RFC 2253); nil if it has shown none.
     package let peerSubject: String?
     let peerCommonName: String
-    /// Whether `receive` has more to return, which no event of the socket will report. For the event loop only.
+    /// Whether `receive` has more to return, which no event of the socket will report. For the receiving thread.
     private(set) var hasBufferedInput = false
     /// Whether the loop will read the buffered input. For the event loop only.
     var isReadQueued = false
