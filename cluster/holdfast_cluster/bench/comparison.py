@@ -4,6 +4,7 @@ import statistics
 import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +14,20 @@ from holdfast_cluster.bench.sections import SECTIONS
 HEADING = ("section", "figure", "other", "this", "times better", "single runs")
 
 
+def figures_of(name, results):
+    """The figures of a section. Those without a series are repeated for each series of `results`."""
+    figures = SECTIONS[name].beside
+    general = [figure for figure in figures if figure.series is None]
+    return [figure for figure in figures if figure.series] + [
+        replace(figure, series=series, label=f"    {figure.label}" if index else f"{series}: {figure.label}")
+        for series in results
+        for index, figure in enumerate(general)
+    ]
+
+
 def compared_lines(name, other, this):
     """Yields the lines of the table for a section. `other` and `this` are the results of each build, by series."""
-    for figure in SECTIONS[name].beside:
+    for figure in figures_of(name, this):
         runs = [[result[figure.key] for result in results[figure.series]] for results in (other, this)]
 
         def better(theirs, ours):

@@ -28,6 +28,7 @@ PROGRAMS = {
     "crowd.c": [],
     "share.c": [],
     "slow_clock.c": ["-shared", "-fPIC"],
+    "sync_gate.c": ["-shared", "-fPIC"],
     "queues.c": [],
     "priorities.c": [],
     "producer.c": ["-lrdkafka"],

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -17,6 +18,13 @@ def program(text):
     if not os.access(text, os.X_OK) or os.path.isdir(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not an executable file")
     return os.path.abspath(text)
+
+
+def pattern(text):
+    try:
+        return re.compile(text, re.IGNORECASE)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a regular expression: {error}") from None
 
 
 def listed(names):
@@ -152,6 +160,12 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
     parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, comma-separated (default all)")
     parser.add_argument(
+        "--features",
+        type=pattern,
+        metavar="REGEX",
+        help="in the section features, measure only those whose name contains a match, and their plain paths",
+    )
+    parser.add_argument(
         "--runs", type=at_least_one, help="runs per figure; the median is reported (default 3, quick 1)"
     )
     add_modes(parser)
@@ -170,6 +184,8 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parsed.sections = chosen_sections(parser, parsed)
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
+    if parsed.features and "features" not in parsed.sections:
+        parser.error("--features needs the section features")
     parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
     parsed.warm_up_seconds = parsed.warm_up_seconds or (1 if parsed.quick else 75)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)

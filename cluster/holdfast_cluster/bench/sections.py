@@ -39,6 +39,8 @@ from holdfast_cluster.bench.dedup import measure_dedup, report_dedup
 from holdfast_cluster.bench.delayed import measure_delayed, report_delayed
 from holdfast_cluster.bench.end_to_end import PLACES, RATES, measure_end_to_end, report_end_to_end
 from holdfast_cluster.bench.fan_out import measure_fan_out, report_fan_out
+from holdfast_cluster.bench.features.figures import COMPARED
+from holdfast_cluster.bench.features.section import measure_features, report_features
 from holdfast_cluster.bench.fetch_sessions import measure_fetch_sessions, report_fetch_sessions
 from holdfast_cluster.bench.importing import measure_import, report_import
 from holdfast_cluster.bench.leader_cost import (
@@ -87,10 +89,10 @@ RESERVE_GIGABYTES = 0.4
 
 @dataclass(frozen=True)
 class Figure:
-    """A line of --beside. It compares `key` of the results of `series`."""
+    """A line of --beside. It compares `key` of the results of `series`, or without one, of each series."""
 
     label: str
-    series: str
+    series: str | None
     key: str
     more_is_better: bool = True
 
@@ -483,6 +485,13 @@ SECTIONS = {
         report_delayed,
         "a million messages wait in a delayed exchange while all nodes are killed; none may be lost or early",
         lambda arguments: stored(arguments.messages * 700 / 1e9),
+    ),
+    "features": Section(
+        measure_features,
+        report_features,
+        "each feature through each interface: processor time, awaited commits and bytes against its plain path",
+        lambda _: stored(0.6),
+        beside=tuple(Figure(label, None, key, more_is_better=False) for label, key in COMPARED.items()),
     ),
     "commits": on_emulated_machines(
         emulated.measure_commits,
