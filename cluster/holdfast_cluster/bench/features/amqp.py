@@ -35,7 +35,7 @@ Properties = Callable[[int], dict[str, Any]]
 
 HOUR_MS = 3_600_000
 # Messages that pass an exchange in one operation
-ROUTED = 200
+ROUTED = 100
 REPLY_QUEUE = "amq.rabbitmq.reply-to"
 
 
@@ -335,5 +335,5 @@ FEATURES = [
     Feature("AMQP: empty connection", CONNECTION, connections, 3),
     Feature("AMQP: login", CONNECTION, connections, 3, options=LOGINS),
     Feature("AMQP: set-up of a subscriber", PUBLISH_ONE, partial(connections, subscribes=True), 2),
-    Feature("AMQP: direct reply", PUBLISH_ONE, direct_reply, 3),
+    Feature("AMQP: direct reply", PUBLISH_ONE, direct_reply, 2),
 ]

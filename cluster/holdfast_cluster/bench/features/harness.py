@@ -23,6 +23,8 @@ OPTIONS = ("--group-rebalance-delay-ms=0",)
 # Pause of the publisher after each confirm. At full speed, the error of its cost would exceed most operations.
 PAUSE_SECONDS = 0.002
 CALIBRATION_SECONDS = 0.04
+# Share by which the publisher's bytes can differ from their calibration. A smaller rest is not the operation's.
+BYTES_ERROR = 0.2
 # The leader has finished an operation when it has not run for the first of these times, or else after the second.
 QUIET_SECONDS, LONGEST_SETTLING_SECONDS = 0.002, 0.2
 
@@ -86,6 +88,8 @@ class Harness:
         nanoseconds, written = (
             max(now - then - count * each, 0) for now, then, each in zip(self.counters(), before, self.publish_cost)
         )
+        if written < BYTES_ERROR * count * self.publish_cost[1]:
+            written = 0
         return {
             "units": units,
             "processor_us": nanoseconds / 1e3,

@@ -33,11 +33,11 @@ def requests(bed: Testbed, size: int, ask: Callable[[Testbed, str], object], nee
 
 
 def admin(name: str, plain: str, ask: Callable[[Testbed, str], object]) -> Feature:
-    return Feature(f"Admin API: {name}", plain, partial(requests, ask=ask), 5)
+    return Feature(f"Admin API: {name}", plain, partial(requests, ask=ask), 3)
 
 
 def managed(name: str, plain: str, ask: Callable[[Testbed, str], object]) -> Feature:
-    return Feature(f"Management API: {name}", plain, partial(requests, ask=ask, needs_queue=True), 3)
+    return Feature(f"Management API: {name}", plain, partial(requests, ask=ask, needs_queue=True), 2)
 
 
 def listing(interface: str, path: str, things: str, plain: str = LISTING, is_cached: bool = False) -> Feature:

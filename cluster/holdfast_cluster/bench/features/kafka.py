@@ -331,7 +331,7 @@ FEATURES = [
     Feature("Kafka: create and delete a topic", PRODUCE_ONE, create_and_delete, 2),
     Feature("Kafka: login with PLAIN", CONNECTION, partial(connections, logs_in=True), 5, options=LOGINS),
     Feature(IDLE, IDLE, idle, 1, "empty", is_timed=True),
-    Feature("Node: idle with N groups", IDLE, partial(idle, fill=groups, seconds=3), 100, "groups", is_timed=True),
+    Feature("Node: idle with N groups", IDLE, partial(idle, fill=groups, seconds=2), 100, "groups", is_timed=True),
     Feature("Node: idle with N queues", IDLE, partial(idle, fill=Testbed.queues), 200, "queues", is_timed=True),
     Feature("Swift client: produce", PRODUCE, partial(swift_client, mode="produce"), 2000),
     Feature("Swift client: send one at a time", PRODUCE_ONE, partial(swift_client, mode="send"), 5),

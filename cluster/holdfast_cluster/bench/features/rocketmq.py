@@ -217,7 +217,7 @@ def grpc_receive(bed: Testbed, size: int) -> Operations:
 
 
 def request(name: str, plain: str, ask: Callable[[Connection, str, int], remoting.Command]) -> Feature:
-    return Feature(f"RocketMQ: {name}", plain, partial(requests, ask=ask), 10)
+    return Feature(f"RocketMQ: {name}", plain, partial(requests, ask=ask), 5)
 
 
 SEND, SEND_ONE, PULL, POP = (f"RocketMQ: {name}" for name in ("send", "send one at a time", "pull", "POP with acks"))
@@ -231,12 +231,12 @@ FEATURES = [
         feature
         for name, scenario in ((SEND, send), (PULL, pull), (POP, pop))
         for feature in (
-            Feature(f"{name}, bodies of 2 KB", name, partial(scenario, **OPAQUE), 32),
-            Feature(f"{name}, compressed to 2 KB", f"{name}, bodies of 2 KB", partial(scenario, **DEFLATED), 32),
+            Feature(f"{name}, bodies of 2 KB", name, partial(scenario, **OPAQUE), 20),
+            Feature(f"{name}, compressed to 2 KB", f"{name}, bodies of 2 KB", partial(scenario, **DEFLATED), 20),
         )
     ),
-    Feature(FETCH_OPAQUE, FETCH, partial(fetch_messages, **OPAQUE), 32),
-    Feature("Kafka: fetch RocketMQ messages compressed to 2 KB", FETCH_OPAQUE, partial(fetch_messages, **DEFLATED), 32),
+    Feature(FETCH_OPAQUE, FETCH, partial(fetch_messages, **OPAQUE), 100),
+    Feature("Kafka: fetch compressed RocketMQ messages", FETCH_OPAQUE, partial(fetch_messages, **DEFLATED), 100),
     Feature("RocketMQ: send batches", SEND, send_batches, 300),
     Feature("RocketMQ: send delayed messages", SEND, partial(send, more={"DELAY": 18}), 200),
     Feature("RocketMQ: deduplication", SEND, partial(send, settings=DEDUPLICATED), 200),
@@ -245,14 +245,14 @@ FEATURES = [
     Feature("RocketMQ: tag filter", PULL, partial(pull_filtered, expression="9", language="TAG"), 300),
     Feature("RocketMQ: SQL92 filter", PULL, partial(pull_filtered, expression="TAGS = '9'", language="SQL92"), 300),
     Feature("RocketMQ: pull compressed Kafka records", PULL, pull_records, 300),
-    Feature("RocketMQ: send back for a retry", SEND_ONE, partial(send_back, level=18), 5),
-    Feature("RocketMQ: send back as a dead letter", SEND_ONE, partial(send_back, level=-1), 5),
+    Feature("RocketMQ: send back for a retry", SEND_ONE, partial(send_back, level=18), 3),
+    Feature("RocketMQ: send back as a dead letter", SEND_ONE, partial(send_back, level=-1), 3),
     Feature("RocketMQ: query by key", PULL, query_by_key, 300),
     request("route", REQUEST, lambda link, name, _: link.route(name)),
     request("heartbeat", REQUEST, lambda link, name, _: link.heartbeat(consumer_group=name, topic=name)),
     request("renew a lock", REQUEST, lambda link, name, _: link.lock(name, name, [0])),
     request("commit offsets", SEND_ONE, lambda link, name, number: link.commit(name, name, 0, number % 2)),
     Feature("RocketMQ: connection of a producer", CONNECTION, connections, 10),
-    Feature("RocketMQ gRPC: send one at a time", SEND_ONE, grpc_send, 5),
+    Feature("RocketMQ gRPC: send one at a time", SEND_ONE, grpc_send, 3),
     Feature("RocketMQ gRPC: receive with acks", PULL, grpc_receive, 64),
 ]
