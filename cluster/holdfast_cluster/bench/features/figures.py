@@ -25,8 +25,9 @@ COSTS = {"processor_us": "processor", "commits": "commits", "bytes": "bytes"}
 LEAST_BYTES = 100
 # A node sometimes saves a few blocks by itself, so an operation is compared with at least this many bytes.
 STRAY_BYTES = 16_384
-# Smaller growth is within the noise. Bytes depend on how many requests happen to share a padded write.
-NOTABLE_GROWTH = {"processor_us": 1.5, "commits": 1.5, "bytes": 2.5}
+# Smaller growth is within the noise. A write awaits one commit or two, depending on whether it shares the
+# publisher's sync. Bytes depend on how many requests happen to share a padded write.
+NOTABLE_GROWTH = {"processor_us": 1.5, "commits": 2, "bytes": 2.5}
 # Labels and keys of the figures that --beside compares
 COMPARED = {
     "processor time for a unit, µs": "usual_us",
@@ -127,8 +128,9 @@ def number(value: float | None) -> str:
 
 def table(lines: list[Line]) -> list[tuple[str, ...]]:
     """The first two rows are the heading."""
+    labels = [f"{label} ×" for label in COSTS.values()]
     rows = [
-        ("feature", "size", "worst", *(f"{label} ×" for label in COSTS.values()), "µs for", "growth", "publisher", ""),
+        ("feature", "size", "worst", *labels, "µs for", "growth", "publisher", ""),
         ("", "", "", *["alone | beside"] * len(COSTS), "a unit", "", "waits, ms", "plain path"),
     ]
     for line in lines:
