@@ -6,6 +6,7 @@ import time
 
 from holdfast_cluster.bench.context import TOPIC, Bench, note
 from holdfast_cluster.bench.costs import resident_megabytes
+from holdfast_cluster.bench.threads import timed_threads
 from holdfast_cluster.waiting import wait_until
 
 
@@ -41,15 +42,13 @@ def measure_throughput(bench: Bench) -> None:
         # Each run has its own cluster, because a run with 1 KB takes 3 GB of disk.
         for _ in range(bench.arguments.runs):
             with bench.new_topic():
-                bench.record(
-                    f"throughput-{size}",
-                    "producer",
-                    bench.bootstrap,
-                    TOPIC,
-                    bench.scaled(1_000_000, 100_000),
-                    size,
-                    *bench.login_settings,
-                )
+                records = bench.scaled(1_000_000, 100_000)
+                with timed_threads(bench.cluster.nodes) as used:
+                    bench.record(
+                        f"throughput-{size}", "producer", bench.bootstrap, TOPIC, records, size, *bench.login_settings
+                    )
+                nanoseconds = sum(threads.total() for threads in used)
+                bench.keep(f"throughput-cost-{size}", {"ms_per_gb": round(nanoseconds * 1000 / (records * size))})
             if size == 1024 and not bench.arguments.beside:
                 bench.measure_baseline("bulk", bench.scaled(3000, 700))
 
@@ -69,6 +68,8 @@ def report_throughput(bench: Bench) -> None:
         large / baseline,
     )
     report_written(bench, "throughput-1024")
+    cost = bench.median("throughput-cost-1024", "ms_per_gb")["ms_per_gb"]
+    bench.row("    processor time of all nodes", f"{cost / 1000:.2f} s/GB")
     bench.row(
         "librdkafka producer, 100 bytes",
         f"{small:,.0f} records/s",

@@ -162,6 +162,7 @@ SECTIONS = {
         lambda arguments: stored(one_run(arguments, 1.03)),
         beside=(
             Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
+            Figure("    processor time of all nodes: ms/GB", "throughput-cost-1024", "ms_per_gb", more_is_better=False),
             Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s"),
         ),
         authentication=True,
