@@ -96,6 +96,7 @@ extension Importer {
         let ends = try checkFinishedTopics()
         try requireNoFailure()
         let count = try copyOffsets(of: try skippingFinishedRecords(of: groups, ends: ends), .afterCutover)
+        try removeStaleOffsets(beside: groups, isAfterCutover: true)
         try requireNoFailure()
         return count
     }

@@ -232,6 +232,18 @@ def test_a_group_that_has_read_ahead_in_the_copy_needs_a_decision(new_cluster):
     assert committed(destination, "trial", "orders")[0] == 2
 
 
+def test_a_later_cutover_names_a_group_that_the_source_no_longer_has(pair):
+    source, destination = pair
+    filled(source, "orders")
+    commit(source, "billing", "orders", 2)
+    run_import(source, destination, "--finish")
+    command(source, "group", "delete", "billing", "--yes")
+    refusal = run_import(source, destination, "--finish", code=1).text
+    assert "group 'billing' has offsets in orders-0 that the source does not have" in refusal
+    run_import(source, destination, "--finish", "--exclude-groups", "billing")
+    assert committed(destination, "billing", "orders")[0] == 2
+
+
 @pytest.mark.slow(seconds=15)
 def test_a_member_of_a_share_group_holds_up_the_cutover_of_its_topic(pair):
     source, destination = pair

@@ -200,7 +200,9 @@ extension Importer {
     }
 
     /// Removes the copied offsets that the source has deleted since, so that their groups start as they would there.
-    func removeStaleOffsets(beside groups: [SourceGroup]) throws {
+    /// After the cutover, they may just have expired there, so only the user can decide.
+    func removeStaleOffsets(beside groups: [SourceGroup], isAfterCutover: Bool = false) throws {
+        let names = isAfterCutover ? Set(finishedTopics.keys) : Set(topics.keys)
         let originals = Dictionary(groups.map { ($0.name, $0.offsets) }) { first, _ in first }
         let copies = try destination.groups().filter {
             try sourceName(ofCopy: $0.name).map(settings.groups.contains) == true
@@ -214,11 +216,16 @@ extension Importer {
             }
             let found = try result.get()
             let extra = found.offsets.keys.sorted().filter { key in
-                guard let topic = sourceName(ofCopy: key.topic), topics[topic] != nil else { return false }
+                guard let topic = sourceName(ofCopy: key.topic), names.contains(topic) else { return false }
                 return found.offsets[key]?.isUnknown == false
                     && originals[name]?[TopicPartition(topic: topic, partition: key.partition)] == nil
             }
             let stale = extra.filter(found.copied.contains)
+            if isAfterCutover {
+                let isInUse = found.offsets.contains { !$0.value.isUnknown && !found.copied.contains($0.key) }
+                if !stale.isEmpty, !isInUse { failAsStale(copy.name, stale, cause: "") }
+                continue
+            }
             if case let own = extra.filter({ !found.copied.contains($0) }), !own.isEmpty {
                 let text = "group '\(name)' has read only in Holdfast, and goes on there: \(own.map(\.name).summary)"
                 onEvent(.warning(text + ". If it must start elsewhere, run 'holdfast group reset-offsets'"))
