@@ -94,6 +94,8 @@ final class LeaderSession {
     private var outcomes: [OperationOutcome] = []
     /// Whether an operation that no report covers yet may have changed the log.
     private var hasUnreportedWrites: Bool = false
+    /// Whether the client has rejected a message since its last `get`, which must then see the dead letter.
+    private var hasRejected: Bool = false
     /// Number of reports that wait for a commit.
     private var waitingReports: Int = 0
     /// Whether the client waits for the next report. Other reports wait for a tick, so that acks share log entries.
@@ -187,8 +189,7 @@ final class LeaderSession {
         guard case .settle(let settlements) = entry.operation, !blockedChannels.contains(entry.channel) else {
             return false
         }
-        channels[entry.channel]?.settle(settlements)
-        hasUnreportedWrites = true
+        settle(settlements, on: entry.channel)
         manager.whenStored { [self] in if $0 { send(.settled(number: entry.number)) } }
         return true
     }
@@ -249,7 +250,7 @@ final class LeaderSession {
                 fail(channel, at: entry.number, error)
             }
         case .rollBack: channels[entry.channel]?.rollBack()
-        case .settle(let settlements): channels[entry.channel]?.settle(settlements)
+        case .settle(let settlements): settle(settlements, on: entry.channel)
         case .resettle(let settlements, let refusal): channels[entry.channel]?.resettle(settlements, refusal: refusal)
         case .limitChannel(let count): channel(entry.channel).limit(to: count)
         case .limitConsumers(let count): channels[entry.channel]?.limitConsumers(to: count)
@@ -261,11 +262,22 @@ final class LeaderSession {
         case .request(let request):
             if isReportUrgent || request == .sync || request == .close { report() }
             let channel = request.takesMessages ? channel(entry.channel) : channels[entry.channel]
-            SessionRequest(request, number: entry.number, of: self, channel, id: entry.channel).run()
+            let run = SessionRequest(request, number: entry.number, of: self, channel, id: entry.channel).run
+            if case .get = request, exchange(&hasRejected, with: false) {
+                manager.whenStored { if $0 { run() } }
+            } else {
+                run()
+            }
             return .idle
         }
         unreported = entry.number
         return .idle
+    }
+
+    private func settle(_ settlements: [Settlement], on channel: UInt64) {
+        channels[channel]?.settle(settlements)
+        hasUnreportedWrites = true
+        if settlements.contains(where: { $0.disposition == .reject || $0.disposition == .fail }) { hasRejected = true }
     }
 
     /// Requests wait for their own writes.

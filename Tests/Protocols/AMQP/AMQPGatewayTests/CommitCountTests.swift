@@ -62,6 +62,16 @@ struct CommitCountTests {
         #expect(try client.call().map(\.body) == ["d"])
     }
 
+    @Test func aGetSeesTheDeadLetterOfItsOwnRejection() throws {
+        try client.declare("jobs", [], ["x-dead-letter-exchange": .text(""), "x-dead-letter-routing-key": .text("q")])
+        try client.call(.publish("old"), .publish("new", to: "jobs"), .methods(.get(queue: "jobs", noAck: false)))
+        #expect(try withoutCommit(.methods(.reject(tag: 1, requeue: false)), .get).isEmpty)
+        guard case .getOk(_, _, _, _, let remaining) = try client.call().first?.method else {
+            throw TestError("the get has no message")
+        }
+        #expect(remaining == 1)
+    }
+
     @Test func aChannelsCloseWaitsOnlyForItsOwnConnectionsWrites() throws {
         let close = { (channel: UInt16) in ByteSlice.methods(.channelClose(CloseReply()), on: channel) }
         try client.call(.publish("a"), .get, .methods(.channelOpen, on: 2))
