@@ -63,7 +63,7 @@ struct RocketMQPlan: Sendable {
         routeInterval = choices.pick("rocketmq.route-interval", [400_000, 1_000_000, 3_000_000])
         consumerLifetime = choices.pick("rocketmq.consumer-lifetime", [1_000_000, 3_000_000, 20_000_000])
         processingTime = choices.pick("rocketmq.processing-time", [1_000, 30_000, 300_000])
-        maximumBodyBytes = choices.pick("rocketmq.body-bytes", [16, 600, 3_000])
+        maximumBodyBytes = choices.pick("rocketmq.body-bytes", [16, 600, 6_000])
         let time: UInt64 = choices.number("rocketmq.growth-time", in: 1_000_000...4_000_000)
         if choices.flag("rocketmq.topic-grows", perMille: 400) { growthTime = time }
         hasIntruders = choices.flag("rocketmq.intruders", perMille: 200)

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastCompression
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
@@ -150,7 +151,10 @@ final class PartitionPuller {
         guard let response, [.success, .pullNotFound, .pullRetryImmediately].contains(response.responseCode) else {
             return consumer.after(about: 200_000) { [self] in pull() }
         }
-        let messages = try StoredMessage.list(from: response.body)
+        var messages = try StoredMessage.list(from: response.body)
+        for index in messages.indices where messages[index].systemFlags.codec == .zlib {
+            messages[index].body = try DeflateBlocks.decompress(messages[index].body, limit: .max).plain
+        }
         let end = try PullResponse(response.fields).nextOffset
         let isCppWithoutMessages = consumer.language == .cpp && messages.isEmpty
         probe = isCppWithoutMessages && end >= Self.impossibleOffset ? (end, unfinished.isEmpty) : nil

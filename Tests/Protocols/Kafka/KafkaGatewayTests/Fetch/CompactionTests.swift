@@ -207,7 +207,8 @@ struct CompactionTests {
         try create(client, "t")
         let plain = ByteSlice.batch(keyed: [("a", "1")])
         let unkeyed = try ByteSlice.batch(keyed: [(nil, "2")]).compressed(.gzip)
-        for records in [try plain.compressed(.zstd), unkeyed, ByteSlice(plain.array + unkeyed.array), plain] {
+        let large = ByteSlice.batch(keyed: [("a", String(repeating: "1", count: 40_000))])
+        for records in [try large.compressed(.zstd), unkeyed, ByteSlice(plain.array + unkeyed.array), plain] {
             try client.send(.one(records, to: "t"))
         }
         cluster.turn()
@@ -216,7 +217,7 @@ struct CompactionTests {
         let answers = try (0..<4).map { _ in try client.receive(ProduceResponse.self).partitions[0] }
         #expect(answers.map(\.errorCode) == [.none, .invalidRecord, .invalidRecord, .none])
         #expect(answers.map(\.baseOffset) == [1, -1, -1, 2])
-        try client.send(.one(try plain.compressed(.lz4), to: "t"))
+        try client.send(.one(try large.compressed(.lz4), to: "t"))
         client.disconnect()
         cluster.settle()
         #expect(client.link.hub.offloadedBytes == 0)

@@ -120,7 +120,12 @@ final class RocketMQCluster {
         ) { fetched = $0 }
         nodes.settle()
         guard let batches = try fetched?.get().batches else { throw TestError("the read did not end") }
-        return try batches.flatMap { try RecordBatch.allRecords(of: $0) }
+        var records: [Record] = []
+        for batch in batches {
+            var iterator = try StoredBatch(batch, header: RecordBatchHeader(batch)).records()
+            while let record = try iterator.next() { records.append(record) }
+        }
+        return records
     }
 
     func bodies(_ topic: ByteString = "t", _ partition: UInt32 = 0) throws -> [String] {
