@@ -28,7 +28,7 @@ DISK_THREADS = ("log-writer", "disk-jobs", "file-deleter")
 # Each case, the case without TLS to compare with, and how often the node encrypts or decrypts each byte.
 CASES = {"producer": ("leader", 1), "consumer": ("reading", 1), "leader": ("leader", 2), "follower": ("follower", 1)}
 # Links and numbers of consumers in the section threads
-LINKS, CONSUMERS = ("plain", "TLS"), (0, 1, 10)
+LINKS, CONSUMERS = ("plain", "TLS", "TLS and receivers"), (0, 1, 10)
 # Records of 1 KB in a round of that section. They fit into a node's cache, so a consumer that lags reads no file.
 ROUND_RECORDS = 50_000
 
@@ -143,10 +143,11 @@ def time_threads(bench: Bench, address, settings, consumers):
 
 def measure_threads(bench: Bench) -> None:
     with certificates() as folder:
-        options = {"serve_options": options_without_rules(folder), "tolerates_stalls": True}
         for link in LINKS * bench.arguments.runs:
-            with bench.new_cluster(node_type=encrypted_node(folder / "nodes") if link == "TLS" else Node, **options):
-                address, settings = tls_client(bench, folder) if link == "TLS" else (bench.cluster.bootstrap, ())
+            options = (*options_without_rules(folder), f"--receiver-threads={2 if 'receivers' in link else 0}")
+            node_type = Node if link == "plain" else encrypted_node(folder / "nodes")
+            with bench.new_cluster(node_type=node_type, serve_options=options, tolerates_stalls=True):
+                address, settings = (bench.cluster.bootstrap, ()) if link == "plain" else tls_client(bench, folder)
                 create_topic(bench.ports, TOPIC, 1)
                 # Fill the nodes' caches first, or their growth would count for the first case.
                 bench.run("producer", address, TOPIC, 100_000, 1024, *settings)
