@@ -52,7 +52,7 @@ def many_headers(_: int) -> dict[str, Any]:
 
 
 def messages(queue: str, count: int, properties: Properties = no_properties, exchange: str = "") -> list[bytes]:
-    """They repeat after ten, because encoding takes longer than sending."""
+    """The values repeat after ten, because encoding takes longer than sending."""
     first = [message(queue, BODY, exchange, **properties(number)) for number in range(10)]
     return [first[number % 10] for number in range(count)]
 

@@ -1,4 +1,4 @@
-"""What a row of the table consists of."""
+"""The parts of a row of the table."""
 
 from __future__ import annotations
 

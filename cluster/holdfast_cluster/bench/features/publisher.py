@@ -13,7 +13,7 @@ PATIENCE_SECONDS = 60
 
 
 class Publisher:
-    """It is a process of its own, so that it never waits for the interpreter of the measured client."""
+    """The publisher is a process of its own, so that it never waits for the measured client's interpreter."""
 
     def __init__(self, port: int) -> None:
         context = multiprocessing.get_context("fork")

@@ -1,4 +1,4 @@
-"""What a scenario works with: a cluster, clients of its leader, and new names."""
+"""The resources of a scenario: a cluster, clients of its leader, and new names."""
 
 from __future__ import annotations
 
